@@ -36,8 +36,10 @@ from aurora_mysql.redo.frames import (
 )
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
+from aurora_mysql.storage.remote.methods import RecordFields
 from replicas.lag import LagMeter
 from replicas.prepared_indexes import apply_prepared_indexes, set_prepared_indexes
+from replicas.topology import TopologyRow
 from replicas.writer_sync import WriterSync
 
 log = logging.getLogger(__name__)
@@ -97,7 +99,7 @@ class Receiver:
         self._last_logged = ""
         self.lag = lag
         self.session_id = str(uuid.uuid4())
-        self.topology: Sequence[Sequence[Any]] = ()
+        self.topology: Sequence[TopologyRow] = ()
         #: Each reader's LSN, as last reported by the writer of a multi-machine cluster.
         self.progress: Mapping[str, int] = {}
         #: The LSN of each instance's oldest snapshot, as last reported by the writer.
@@ -282,7 +284,7 @@ class Receiver:
             self.sync.connect(lambda: transport.write(_SYNC_FRAME), time.monotonic() - sent_s)
             redo = StreamedRedo(next_lsn, engine.directory)
 
-            def handle_frame(kind: int, body: Any) -> Coroutine[Any, Any, None] | None:
+            def handle_frame(kind: int, body: Any) -> Coroutine[object, object, None] | None:
                 if kind == REDO:
                     vdl, records = body
                     if redo.should_use_thread(records):
@@ -331,7 +333,7 @@ class Receiver:
             + encode_frame(PRESSURE, engine.get_pressure())
         )
 
-    async def _decode_in_thread(self, redo: StreamedRedo, records: Sequence[Sequence[Any]], vdl: int) -> None:
+    async def _decode_in_thread(self, redo: StreamedRedo, records: Sequence[RecordFields], vdl: int) -> None:
         commits = await asyncio.to_thread(redo.assemble, records)
         if commits:
             await self._ingest_later(commits, vdl)
@@ -355,11 +357,11 @@ class StreamedRedo:
         self._next_lsn = next_lsn
         self._assembler = CommitAssembler(directory)
 
-    def should_use_thread(self, records: Sequence[Sequence[Any]]) -> bool:
+    def should_use_thread(self, records: Sequence[RecordFields]) -> bool:
         """Return True if :meth:`assemble` should run in a worker thread."""
         return self._assembler.partial or any([is_large_record(record[3]) for record in records])
 
-    def assemble(self, records: Sequence[Sequence[Any]]) -> list[Commit]:
+    def assemble(self, records: Sequence[RecordFields]) -> list[Commit]:
         """Add `records` and return the commits that they complete.
 
         Raises:

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, BinaryIO, TypeVar
+from typing import BinaryIO, TypeVar
 
 from aurora_mysql.core._native import STORE_FORMAT_VERSION, StoreError
 from aurora_mysql.engine.rowstore.row_store import RowStore
@@ -121,7 +121,7 @@ class StoreSender:
         self._row_store = row_store
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def accept(self, transport: asyncio.Transport, header: Mapping[str, Any]) -> None:
+    def accept(self, transport: asyncio.Transport, header: Mapping[str, object]) -> None:
         """Take over a connection whose header has been authenticated."""
         if len(self._tasks) < _MAX_RECEIVERS:
             channel = _Channel(socket.socket(fileno=os.dup(transport.get_extra_info("socket").fileno())))
@@ -136,7 +136,7 @@ class StoreSender:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def _serve(self, channel: _Channel, header: Mapping[str, Any]) -> None:
+    async def _serve(self, channel: _Channel, header: Mapping[str, object]) -> None:
         try:
             if refusal := await self._find_refusal(header):
                 await channel.send({"refused": refusal})
@@ -146,7 +146,7 @@ class StoreSender:
         except (OSError, StorageError, StoreError) as error:
             log.info("%s has not copied the row store: %s", header.get("reader"), describe_failure(error))
 
-    async def _find_refusal(self, header: Mapping[str, Any]) -> str:
+    async def _find_refusal(self, header: Mapping[str, object]) -> str:
         if header.get("format") != STORE_FORMAT_VERSION:
             return f"its file has format {STORE_FORMAT_VERSION}"
         await self._row_store.wait_until_caught_up()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 from aurora_mysql.redo.stream import Follower
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
@@ -38,11 +37,15 @@ def build_status_rows(
     return rows
 
 
-def to_wire(rows: Iterable[ReplicaStatus]) -> list[list[Any]]:
-    return [[r.server_id, r.session_id, r.cpu_percent, r.lag_ms, r.last_update_us] for r in rows]
+#: The fields of a `ReplicaStatus` that the redo stream carries, which arrive as a list.
+TopologyRow = tuple[str, str, float, float, int]
 
 
-def from_wire(rows: Iterable[Sequence[Any]]) -> list[ReplicaStatus]:
+def to_wire(rows: Iterable[ReplicaStatus]) -> list[TopologyRow]:
+    return [(r.server_id, r.session_id, r.cpu_percent, r.lag_ms, r.last_update_us) for r in rows]
+
+
+def from_wire(rows: Iterable[TopologyRow]) -> list[ReplicaStatus]:
     return [ReplicaStatus(*row) for row in rows]
 
 

@@ -13,7 +13,7 @@ import signal
 import sys
 from functools import partial
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import NoReturn
 
 import aurora_mysql
 from aurora_mysql.cluster.commands.background import StartOptions, is_detached, start_detached
@@ -35,10 +35,12 @@ from aurora_mysql.cluster.commands.reload import reload_security_groups
 from aurora_mysql.cluster.commands.service import ServiceCommands, separate_client_arguments
 from aurora_mysql.cluster.commands.start import initialise, start
 from aurora_mysql.cluster.commands.status import format_status
-from aurora_mysql.cluster.commands.subcommands import CONFIG_HELP, DATA_DIR_HELP, parse_duration
+from aurora_mysql.cluster.commands.subcommands import CONFIG_HELP, DATA_DIR_HELP, RunCommand, parse_duration
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
+from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status import fetch_unsupervised_status
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -94,13 +96,13 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _build_parser() -> argparse.ArgumentParser:
-    parser = _ArgumentParser(
+    parser: argparse.ArgumentParser = _ArgumentParser(
         prog="aurora-mysql", description="A self-hosted database cluster modelled on Amazon Aurora MySQL."
     )
     parser.add_argument("--version", action="version", version=f"aurora-mysql {aurora_mysql.__version__}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
 
-    def command(name: str, run: Any, text: str) -> argparse.ArgumentParser:
+    def command(name: str, run: RunCommand | None, text: str) -> argparse.ArgumentParser:
         sub = commands.add_parser(name, help=text, description=text)
         sub.set_defaults(run=run)
         sub.add_argument("--config", type=Path, help=CONFIG_HELP)
@@ -302,17 +304,17 @@ def _detach_from_terminal() -> None:
     log.warning("the terminal was closed; the cluster keeps running until `aurora-mysql stop`")
 
 
-def _call_supervisor(options: argparse.Namespace, op: Any, *, timeout_s: float = 120.0, **args: Any) -> Any:
+def _call_supervisor(options: argparse.Namespace, request: Request[R], *, timeout_s: float = 120.0) -> R:
     directory = DataDir(_load_config(options).data_dir)
     directory.load()
     process_info = directory.find_process("supervisor")
     if process_info is None:
         raise ControlError(f"no supervisor is running on {directory.root}; start it with `aurora-mysql start`")
 
-    async def call() -> Any:
+    async def call() -> R:
         client = await ControlClient.connect(process_info["control_port"], directory.token())
         try:
-            return await client.call(op, timeout_s=timeout_s, **args)
+            return await client.call(request, timeout_s=timeout_s)
         finally:
             client.close()
 
@@ -327,14 +329,14 @@ def _status(options: argparse.Namespace) -> int:
         document = asyncio.run(fetch_unsupervised_status(directory, config, state))
         document["router"] = asyncio.run(fetch_router_status(directory)) if state.routing_port else None
     else:
-        document = _call_supervisor(options, "status")
+        document = _call_supervisor(options, SupervisorRpc.status())
     document = {"cluster_id": state.cluster_id, "health": assess_health(document), **document}
     print(json.dumps(document, indent=2) if options.json else format_status(document))
     return 0
 
 
 def _failover(options: argparse.Namespace) -> int:
-    response = _call_supervisor(options, "failover", target=options.target)
+    response = _call_supervisor(options, SupervisorRpc.failover(target=options.target))
     print(f"{response['writer']} is the writer (after {response['elapsed_ms']} ms)")
     return 0
 
@@ -343,10 +345,10 @@ def _reader(options: argparse.Namespace) -> int:
     if options.action == "add":
         if options.id is not None:
             raise ControlError("`reader add` takes no id; the cluster assigns one")
-        response = _call_supervisor(options, "reader_add")
-        print(f"{response['id']} on {response['endpoint']}")
+        added = _call_supervisor(options, SupervisorRpc.reader_add())
+        print(f"{added['id']} on {added['endpoint']}")
     else:
-        response = _call_supervisor(options, "reader_remove", id=options.id)
+        response = _call_supervisor(options, SupervisorRpc.reader_remove(id=options.id))
         print(f"{response['id']} removed")
     return 0
 

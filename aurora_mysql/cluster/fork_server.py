@@ -23,8 +23,8 @@ import sys
 import traceback
 import warnings
 from collections import deque
-from collections.abc import Sequence
-from typing import IO, Any, NoReturn
+from collections.abc import Callable, Sequence
+from typing import IO, NoReturn, NotRequired, TypedDict
 
 from setproctitle import setproctitle
 
@@ -34,6 +34,14 @@ from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.unused_packages import hide_pandas
 
 _MESSAGE_BYTES = 64 << 10
+
+
+class _Message(TypedDict):
+    """The server has forked `pid`, has failed with `error` and `pid` 0, or reports that `pid` exited with `code`."""
+
+    pid: int
+    error: NotRequired[str]
+    code: NotRequired[int]
 
 
 class ForkServer:
@@ -132,7 +140,7 @@ class ForkServer:
         else:
             self.close()
 
-    def _handle_message(self, answer: dict[str, Any]) -> None:
+    def _handle_message(self, answer: _Message) -> None:
         pid = answer["pid"]
         if "code" in answer:
             if pid in self._exit_codes:
@@ -196,7 +204,7 @@ def serve(connection: socket.socket, module: str) -> None:
     def reap(*_: object) -> None:
         with contextlib.suppress(ChildProcessError):
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
-                answer = {"pid": ended[0], "code": os.waitstatus_to_exitcode(ended[1])}
+                answer: _Message = {"pid": ended[0], "code": os.waitstatus_to_exitcode(ended[1])}
                 with contextlib.suppress(OSError):  # the supervisor has exited
                     connection.send(json.dumps(answer).encode())
 
@@ -212,7 +220,7 @@ def serve(connection: socket.socket, module: str) -> None:
             if not pid:
                 connection.close()
                 _run_instance(run, json.loads(request), descriptors)
-            answer: dict[str, Any] = {"pid": pid}
+            answer: _Message = {"pid": pid}
         except OSError as error:
             answer = {"pid": 0, "error": str(error)}
         for descriptor in descriptors:
@@ -228,7 +236,7 @@ def _fork() -> int:
         return os.fork()
 
 
-def _run_instance(run: Any, arguments: list[str], descriptors: Sequence[int]) -> NoReturn:
+def _run_instance(run: Callable[[list[str]], int], arguments: list[str], descriptors: Sequence[int]) -> NoReturn:
     code = 1
     try:
         os.setsid()

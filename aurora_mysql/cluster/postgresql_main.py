@@ -9,7 +9,7 @@ import duckdb
 
 from aurora_mysql.cluster import instance_main
 from aurora_mysql.cluster.instance.context import InstanceContext
-from aurora_mysql.cluster.instance.postgresql_api import CANCEL_REQUEST
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.postgresql.query import udf
 from aurora_mysql.postgresql.server.server import PostgresqlServer
@@ -27,7 +27,9 @@ class _Factory:
         slots = asyncio.Semaphore(_MAX_FORWARDED_CANCELS)
 
         async def ask(name: str, key: bytes) -> None:
-            await try_call_process(instance.directory, name, CANCEL_REQUEST, _CANCEL_TIMEOUT_S, key=key.hex())
+            await try_call_process(
+                instance.directory, name, InstanceRpc.cancel_postgresql(key=key.hex()), _CANCEL_TIMEOUT_S
+            )
 
         async def forward_cancel(key: bytes) -> None:
             """Ask the other instances, because readers share a port and a cancel request uses a new connection."""

@@ -5,14 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
 from urllib.parse import parse_qs
 
 PATHS = ("/writer", "/reader", "/health")
 
-InstanceReport = Mapping[str, Any]
+InstanceReport = Mapping[str, object]
 #: Fetches the report of one instance; None if the instance does not answer.
-Probe = Coroutine[Any, Any, InstanceReport | None]
+Probe = Coroutine[object, object, InstanceReport | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +36,9 @@ class HealthQuery:
         """Return whether this instance is what is asked for. A lag that was not measured yet exceeds any limit."""
         if report["state"] != "available" or self.path not in ("/health", f"/{report['role']}"):
             return False
-        return self.max_lag_ms is None or (report["lag_ms"] is not None and report["lag_ms"] <= self.max_lag_ms)
+        return self.max_lag_ms is None or (
+            isinstance(lag_ms := report["lag_ms"], int | float) and lag_ms <= self.max_lag_ms
+        )
 
 
 @dataclass(frozen=True, slots=True)

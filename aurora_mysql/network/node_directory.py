@@ -19,7 +19,6 @@ import ssl
 import threading
 from functools import cached_property
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.network.pinned_certificates import PinnedCertificates
@@ -119,7 +118,7 @@ class NodeDirectory:
         context.verify_mode, context.num_tickets = ssl.CERT_OPTIONAL, 0
         return context
 
-    def _context(self, protocol: Any) -> ssl.SSLContext:
+    def _context(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_cert_chain(self.directory / "own.pem", self.directory / "own.key")
@@ -127,7 +126,7 @@ class NodeDirectory:
         return context
 
 
-def tune_socket(connection: Any, idle_s: int = 5) -> None:
+def tune_socket(connection: socket.socket, idle_s: int = 5) -> None:
     """Enable TCP_NODELAY, and keepalives that detect a vanished peer within seconds."""
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -5,12 +5,11 @@ A roster is immutable. The writer's machine creates each new version, and the hi
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TypedDict
 
 from aurora_mysql.errors import ConfigError
 
@@ -23,9 +22,33 @@ PORTS = 5
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,39}")
 
 
+class MachineDocument(TypedDict):
+    """A :class:`Machine` as it is stored and sent."""
+
+    name: str
+    address: str
+    port: int
+    zone: str
+    region: str
+    certificate: str
+    leaving: bool
+
+
+class RosterDocument(TypedDict):
+    """A :class:`Roster` as it is stored and sent."""
+
+    version: Sequence[int]
+    founder: str
+    region: str
+    machines: Sequence[MachineDocument]
+    kept_by: Sequence[str]
+    moves: int
+    invitations: Sequence[tuple[str, float]]
+
+
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """One machine. The field names are stored and sent as JSON.
+    """One machine.
 
     `port` is the gateway's port and the first of the machine's range. `certificate` is its TLS fingerprint. A `leaving`
     machine is handing over its zones.
@@ -52,10 +75,33 @@ class Machine:
     def health_port(self) -> int:
         return self.port + 4
 
+    def to_json(self) -> MachineDocument:
+        return {
+            "name": self.name,
+            "address": self.address,
+            "port": self.port,
+            "zone": self.zone,
+            "region": self.region,
+            "certificate": self.certificate,
+            "leaving": self.leaving,
+        }
+
+    @classmethod
+    def from_json(cls, document: MachineDocument) -> Machine:
+        return cls(
+            document["name"],
+            document["address"],
+            document["port"],
+            document["zone"],
+            document["region"],
+            document["certificate"],
+            document["leaving"],
+        )
+
 
 @dataclass(frozen=True, slots=True)
 class Roster:
-    """The machines in the order in which they joined. The field names are stored and sent as JSON.
+    """The machines in the order in which they joined.
 
     Attributes:
         version: (times the volume was recreated in another region, the author's leader term, a counter).
@@ -159,15 +205,22 @@ class Roster:
     def has_invitation(self, digest: str, now_s: float) -> bool:
         return any(known == digest and now_s < until_s for known, until_s in self.invitations)
 
-    def to_json(self) -> dict[str, Any]:
-        return dataclasses.asdict(self)
+    def to_json(self) -> RosterDocument:
+        return {
+            "version": self.version,
+            "founder": self.founder,
+            "region": self.region,
+            "machines": tuple(machine.to_json() for machine in self.machines),
+            "kept_by": self.kept_by,
+            "moves": self.moves,
+            "invitations": self.invitations,
+        }
 
     @classmethod
-    def from_json(cls, document: dict[str, Any]) -> Roster:
+    def from_json(cls, document: RosterDocument) -> Roster:
         """Parse a roster, ignoring unknown fields. Raises KeyError, TypeError or ValueError if it is malformed."""
         generation, term, count = map(int, document["version"])
-        fields = [field.name for field in dataclasses.fields(Machine)]
-        machines = tuple(Machine(*(machine[name] for name in fields)) for machine in document["machines"])
+        machines = tuple(map(Machine.from_json, document["machines"]))
         invitations = tuple((str(digest), float(until_s)) for digest, until_s in document["invitations"])
         kept = tuple(document["kept_by"]), int(document["moves"])
         return cls((generation, term, count), document["founder"], document["region"], machines, *kept, invitations)

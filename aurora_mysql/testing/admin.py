@@ -45,7 +45,7 @@ class AdminSession:
     def __init__(self, endpoint: Endpoint, timeout_s: float) -> None:
         self._endpoint = endpoint
         self._timeout_s = timeout_s
-        self._connection: pymysql.Connection[Any] | None = None
+        self._connection: pymysql.Connection[pymysql.cursors.Cursor] | None = None
 
     def query(self, sql: str, *parameters: object) -> list[tuple[Any, ...]]:
         """Run a statement and return its rows. Raises pymysql.MySQLError."""
@@ -125,7 +125,7 @@ class AdminSession:
     def create_database(self, name: str) -> None:
         self.query(f"CREATE DATABASE {_quote_identifier(name)}")
 
-    def describe_user(self, user: str) -> list[tuple[Any, ...]]:
+    def describe_user(self, user: str) -> list[tuple[object, ...]]:
         """Return the user's definition and grants, or an empty list if there is no such user."""
         with _ignore_error(_UNKNOWN_USER):
             return self.query("SHOW CREATE USER %s", user) + self.query("SHOW GRANTS FOR %s", user)

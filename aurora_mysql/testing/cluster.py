@@ -8,11 +8,14 @@ import secrets
 import tomllib
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Self
 
 from aurora_mysql.testing.admin import Account, AdminSession
 from aurora_mysql.testing.endpoint import Endpoint
 from aurora_mysql.testing.process import ClusterError, ClusterProcess, wait_until
+
+if TYPE_CHECKING:
+    from aurora_mysql.cluster.process.status_document import Endpoints, StatusDocument
 
 #: The account for tests. It is not the administrator, so `reset` still works after a test has altered or dropped it.
 _TEST_USER = "test"
@@ -52,12 +55,12 @@ class TemporaryCluster:
         self._admin_password = secrets.token_hex(16)
         self._process: ClusterProcess | None = None
         #: The "endpoints" object of `aurora-mysql status --json`.
-        self._addresses: dict[str, Any] = {}
+        self._addresses: Endpoints = {"cluster": "", "reader": "", "instances": {}, "metrics": {}}
         #: One session for each instance, by instance id.
         self._sessions: dict[str, AdminSession] = {}
         self._initial_variables: dict[str, str] = {}
         self._initial_accounts: set[Account] = set()
-        self._initial_test_user: list[tuple[Any, ...]] = []
+        self._initial_test_user: list[tuple[object, ...]] = []
         self._marker: Account = (_MARKER_ROLE, "initial")
 
     def __enter__(self) -> Self:
@@ -99,12 +102,12 @@ class TemporaryCluster:
     @property
     def writer(self) -> Endpoint:
         """The cluster endpoint, which always leads to the current writer."""
-        return self._make_endpoint(self._addresses.get("cluster", ""))
+        return self._make_endpoint(self._addresses["cluster"])
 
     @property
     def reader(self) -> Endpoint:
         """The reader endpoint, which leads to any reader, or to the writer if there are no readers."""
-        return self._make_endpoint(self._addresses.get("reader", ""))
+        return self._make_endpoint(self._addresses["reader"])
 
     @property
     def routing(self) -> Endpoint:
@@ -220,8 +223,8 @@ class TemporaryCluster:
             lambda: all(reader.has_account(marker) for reader in readers), self._timeout_s, "the readers to catch up"
         )
 
-    def _read_status(self) -> dict[str, Any]:
-        status: dict[str, Any] = json.loads(self.run("status", "--json"))
+    def _read_status(self) -> StatusDocument:
+        status: StatusDocument = json.loads(self.run("status", "--json"))
         return status
 
     def _discover_instances(self) -> None:

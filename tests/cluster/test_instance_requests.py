@@ -8,7 +8,7 @@ import pytest
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.managed_settings import RELOAD, ManagedSettings
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from tests.support.cluster import Cluster, ask_supervisor, wait_for
 
 
@@ -54,7 +54,7 @@ def test_instances_are_added_sized_rebooted_and_removed_by_request(tmp_path):
         assert cluster.query("SELECT COUNT(*) FROM d.t") == [(2,)]
 
         managed.write("backup", {"retention_s": 7200, "backtrack_window_s": 0})
-        ask(RELOAD)
+        ask("reload_settings")
         assert cluster.status()["backup"]["retention_s"] == 7200
 
         for name in ("instance-1", "big"):

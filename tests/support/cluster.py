@@ -19,6 +19,7 @@ from typing import Any
 
 import pymysql
 
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient
 
 PASSWORD = "pw"
@@ -260,7 +261,7 @@ def ask_process(data_dir: Path, name: str, op: str, timeout_s: float, /, **argum
     async def ask() -> Any:
         port = json.loads((data_dir / "run" / f"{name}.json").read_text())["control_port"]
         with closing(await ControlClient.connect(port, (data_dir / "run" / "token").read_text())) as client:
-            return await client.call(op, timeout_s=timeout_s, **arguments)
+            return await client.call(Request(op, arguments), timeout_s=timeout_s)
 
     return asyncio.run(ask())
 

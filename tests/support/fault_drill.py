@@ -20,6 +20,7 @@ import pymysql
 from pymysql.cursors import Cursor
 
 from aurora_mysql.cluster.process.rpc import ControlClient
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.storage.copies.segment import SegmentName
 from tests.support.cluster import Cluster, wait_for
@@ -305,7 +306,7 @@ class Drill:
             assert found is not None
             client = await ControlClient.connect(found["control_port"], directory.token())
             try:
-                return await client.call("status")
+                return await client.call(SupervisorRpc.status())
             finally:
                 client.close()
 

@@ -8,13 +8,13 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
-from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.commands.subcommands import CallSupervisor, RunCommand, add_action
+from aurora_mysql.cluster.process.instance_rpc import WriterRpc
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 
-CallSupervisor = Callable[..., Any]
-AddCommand = Callable[[str, Any, str], argparse.ArgumentParser]
+AddCommand = Callable[[str, RunCommand, str], argparse.ArgumentParser]
 _POLL_S = 0.2
 
 
@@ -40,10 +40,12 @@ class CopyCommands:
 
     def _run(self, options: argparse.Namespace) -> int:
         if options.action == "cancel":
-            print(f"copy {self._call_supervisor(options, 'copy_cancel')['copy']} stays")
+            print(f"copy {self._call_supervisor(options, WriterRpc.copy_cancel())['copy']} stays")
             return 0
         path = options.path.absolute()
-        answer = self._call_supervisor(options, "copy_replace", copy=options.copy, path=str(path), az=options.zone)
+        answer = self._call_supervisor(
+            options, WriterRpc.copy_replace(copy=options.copy, path=str(path), az=options.zone)
+        )
         new_id = answer["copy"]
         print(f"copy {options.copy} is being replaced by copy {new_id} in {path}", flush=True)
         if options.no_wait:
@@ -58,7 +60,7 @@ class CopyCommands:
         while True:
             volume = None
             with contextlib.suppress(ControlError):
-                volume = self._call_supervisor(options, "status")["volume"]
+                volume = self._call_supervisor(options, SupervisorRpc.status())["volume"]
             if volume is not None:
                 copies = {copy["id"]: copy for copy in volume["copies"]}
                 if new_id in copies and options.copy not in copies:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
+from aurora_mysql.cluster.process.status_document import Health, StatusDocument
 from aurora_mysql.cluster.state.auto_pause import PAUSED
 from aurora_mysql.storage.checkpoints.shortening import describe_cause
+
+if TYPE_CHECKING:
+    from aurora_mysql.backup.archiver import ArchiveDocument
 
 #: A commit needs this many of the six storage copies.
 _WRITE_QUORUM = 4
@@ -14,7 +18,7 @@ _MAX_ARCHIVE_LAG_S = 60
 _SERVING = ("available", PAUSED)
 
 
-def assess_health(document: Mapping[str, Any]) -> dict[str, Any]:
+def assess_health(document: StatusDocument) -> Health:
     """Return the `health` object of `aurora-mysql status`: a state and the problems, most serious first.
 
     The state is "unavailable" if the cluster can't accept writes, "degraded" for any other problem, and otherwise "ok".
@@ -24,8 +28,8 @@ def assess_health(document: Mapping[str, Any]) -> dict[str, Any]:
     return {"state": "unavailable" if outages else "degraded" if problems else "ok", "problems": problems}
 
 
-def list_archive_problems(archive: Mapping[str, Any]) -> list[str]:
-    """Return the problems of the `archive` object of the volume's status, which is empty for an old release."""
+def list_archive_problems(archive: ArchiveDocument | None) -> list[str]:
+    """Return the problems of the `archive` object of the volume's status, which an old release lacks."""
     if not archive:
         return []
     problems = list(archive.get("problems", ()))
@@ -35,7 +39,7 @@ def list_archive_problems(archive: Mapping[str, Any]) -> list[str]:
     return problems
 
 
-def _find_outages(document: Mapping[str, Any]) -> Iterator[str]:
+def _find_outages(document: StatusDocument) -> Iterator[str]:
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] != "available":
         yield "the encryption key is unavailable"
@@ -52,7 +56,7 @@ def _find_outages(document: Mapping[str, Any]) -> Iterator[str]:
         yield "the disk is full"
 
 
-def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
+def _find_faults(document: StatusDocument) -> Iterator[str]:
     if not document.get("supervisor", True):
         yield "no supervisor is running"
     if (router := document.get("router")) is not None and router["state"] not in _SERVING:
@@ -72,7 +76,7 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] == "available" and encryption["reason"]:
         yield "the last check of the encryption key failed"
-    if cause := (document.get("backup") or {}).get("shortened_by"):
+    if (backup := document.get("backup")) and (cause := backup.get("shortened_by")):
         yield describe_cause(cause)
     if volume is None:
         if any(item["role"] == "writer" for item in document["instances"]):
@@ -81,7 +85,7 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     yield from (f"copy {copy['id']} is {copy['state']}" for copy in volume["copies"] if copy["state"] != "ok")
     if volume["usage"]["left_bytes"] <= 0:
         yield "the volume has reached its size limit (max_bytes)"
-    yield from list_archive_problems(archive := volume.get("archive") or {})
+    yield from list_archive_problems(archive := volume.get("archive"))
     # The checks of a bucket tell whether a lost chunk matters, since an older checkpoint and its redo may replace it.
-    if (lost := volume["chunk_scrub"]["lost"]) and not (archive.get("url") and "problems" in archive):
+    if (lost := volume["chunk_scrub"]["lost"]) and not (archive and archive.get("url") and "problems" in archive):
         yield f"unrecoverable chunks: {lost}"

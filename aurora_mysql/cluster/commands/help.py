@@ -7,9 +7,8 @@ import sys
 import textwrap
 from functools import partial
 from pathlib import Path
-from typing import Any
 
-from aurora_mysql.cluster.commands.subcommands import walk_commands
+from aurora_mysql.cluster.commands.subcommands import RunCommand, walk_commands
 
 #: A symbolic link to conf/ in the repository, and a copy of its files in a wheel (see tool.maturin in pyproject.toml).
 _SAMPLE_DIR = Path(__file__).with_name("samples")
@@ -130,10 +129,12 @@ autoload -Uz bashcompinit && bashcompinit
 """
 
 
-def add_help_commands(root: argparse.ArgumentParser, commands: Any) -> None:
+def add_help_commands(
+    root: argparse.ArgumentParser, commands: argparse._SubParsersAction[argparse.ArgumentParser]
+) -> None:
     """Add this module's commands, then add the examples to the help of every command. Call this last."""
 
-    def command(name: str, run: Any, text: str) -> argparse.ArgumentParser:
+    def command(name: str, run: RunCommand, text: str) -> argparse.ArgumentParser:
         parser: argparse.ArgumentParser = commands.add_parser(name, help=text, description=text)
         parser.set_defaults(run=run)
         return parser

@@ -6,10 +6,10 @@ import argparse
 import json
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
 from aurora_mysql.cluster.commands.bucket import upload_recovery_file
-from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.commands.subcommands import RunCommand, add_action
 from aurora_mysql.cluster.state.cluster_key import open_external_provider, open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
@@ -22,6 +22,16 @@ LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
 
 
+class _KeyStatus(TypedDict):
+    """One entry of `key show --json`."""
+
+    root_key: str
+    of: str
+    keys: list[str]
+    usable: bool
+    reason: str
+
+
 class KeyCommands:
     def __init__(self, load_config: LoadConfig) -> None:
         self._load_config = load_config
@@ -31,7 +41,7 @@ class KeyCommands:
         key = command("key", None, "Create, show and rotate encryption keys.")
         actions = key.add_subparsers(required=True, metavar="ACTION")
 
-        def action(name: str, run: Any, text: str) -> argparse.ArgumentParser:
+        def action(name: str, run: RunCommand, text: str) -> argparse.ArgumentParser:
             return add_action(actions, name, text, run)
 
         create = action("create", self.create, "Generate a key file that only you can read. Back it up.")
@@ -58,7 +68,7 @@ class KeyCommands:
     def show(self, options: argparse.Namespace) -> int:
         config, directory, state = self._load_cluster(options)
         keyrings = open_keyrings(directory)
-        documents: list[dict[str, Any]] = []
+        documents: list[_KeyStatus] = []
         for root_id in keyrings.root_ids():
             versions = keyrings.read(root_id)
             if not versions:

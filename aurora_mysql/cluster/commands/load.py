@@ -9,11 +9,12 @@ import re
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
 
 from aurora_mysql.backup.times import parse_instant
-from aurora_mysql.cluster.commands.load_text import format_plan, format_report, format_statement
+from aurora_mysql.cluster.commands.load_text import PlanDocument, format_plan, format_report, format_statement
+from aurora_mysql.cluster.commands.subcommands import CallSupervisor
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -33,7 +34,7 @@ _SUMMARY_TIMEOUT_S, _PLAN_TIMEOUT_S = 60.0, 10.0
 class LoadCommand:
     """Adds and runs `aurora-mysql load`."""
 
-    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], call: Callable[..., Any]) -> None:
+    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], call: CallSupervisor) -> None:
         self._load_config, self._call_supervisor = load_config, call
 
     def add_to(self, command: Callable[..., argparse.ArgumentParser]) -> None:
@@ -82,7 +83,9 @@ class LoadCommand:
         directory = DataDir(config.data_dir)
         state = directory.load()
         try:
-            message = self._call_supervisor(options, "load", timeout_s=_SUMMARY_TIMEOUT_S, selection=selection)
+            message = self._call_supervisor(
+                options, SupervisorRpc.load(selection=selection), timeout_s=_SUMMARY_TIMEOUT_S
+            )
         except ControlError as error:
             root = unlock_cluster(directory, state, key=options.key or config.encryption_key)
             summary = Histories(directory.load_histories, root).summarize(selection)
@@ -93,12 +96,14 @@ class LoadCommand:
             summary.add_message(message)
         return summary
 
-    def _explain(self, options: argparse.Namespace, statement: Statement) -> dict[str, Any]:
+    def _explain(self, options: argparse.Namespace, statement: Statement) -> PlanDocument:
         """Return the `columns` and `rows` of the example's current plan, or the `problem` that prevents that."""
         if (obstacle := find_plan_obstacle(statement)) is not None:
             return {"problem": obstacle}
         try:
-            plan = self._call_supervisor(options, "run_sql", timeout_s=_PLAN_TIMEOUT_S, **build_plan_request(statement))
+            plan = self._call_supervisor(
+                options, SupervisorRpc.run_sql(**build_plan_request(statement)), timeout_s=_PLAN_TIMEOUT_S
+            )
         except ControlError as error:
             return {"problem": f"There is no plan: {error}"}
         return {"columns": plan["columns"], "rows": plan["rows"]}
@@ -124,8 +129,8 @@ def _complete_digest(summary: Summary, beginning: str) -> str:
     return found[0]
 
 
-def _to_document(summary: Summary, report: Report) -> dict[str, Any]:
-    fields = {**summary.grid._asdict(), "points": dict(summary.points), "problems": summary.problems}
+def _to_document(summary: Summary, report: Report) -> dict[str, object]:
+    fields: dict[str, object] = {**summary.grid._asdict(), "points": dict(summary.points), "problems": summary.problems}
     return fields | {name: _to_plain(value) for name, value in dataclasses.asdict(report).items()}
 
 

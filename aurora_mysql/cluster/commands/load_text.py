@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from typing import TypedDict
 
+from aurora_mysql.cluster.process.instance_rpc import SqlValue
 from aurora_mysql.engine.waits import Wait
 from aurora_mysql.load_history.model import Statement, rank
 from aurora_mysql.load_history.report import Contributor, Report, TopBlocker, TopStatement, TopWait
@@ -146,7 +147,15 @@ def format_statement(statement: Statement) -> str:
     return "\n".join(("", *map(escape_line, (heading, f"  {statement.example}"))))
 
 
-def format_plan(plan: Mapping[str, Any]) -> str:
+class PlanDocument(TypedDict, total=False):
+    """The `columns` and `rows` of EXPLAIN, or the `problem` that prevents them."""
+
+    columns: list[str]
+    rows: list[list[SqlValue]]
+    problem: str
+
+
+def format_plan(plan: PlanDocument) -> str:
     """Format the rows of EXPLAIN as a table, or the reason why there are none."""
     if "problem" in plan:
         return f"\n{escape_line(plan['problem'])}"

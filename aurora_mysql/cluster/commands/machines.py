@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import argparse
-import dataclasses
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
 
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.commands.status import format_machines
-from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.commands.subcommands import CallSupervisor, add_action
 from aurora_mysql.cluster.fleet import forced_recovery
 from aurora_mysql.cluster.fleet.join import NodeOptions, Token, hash_secret
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.status_document import MachinesStatus
+from aurora_mysql.cluster.process.supervisor_rpc import MachinesRpc, SupervisorRpc
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_values import parse_amount
@@ -45,7 +45,7 @@ def parse_node_options(options: argparse.Namespace) -> NodeOptions:
 class FleetCommands:
     """The multi-machine commands. `ask` sends a request to the supervisor."""
 
-    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], ask: Callable[..., Any]) -> None:
+    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], ask: CallSupervisor) -> None:
         self._load_config, self._call_supervisor = load_config, ask
 
     def add_to(self, command: Callable[..., argparse.ArgumentParser]) -> None:
@@ -78,18 +78,22 @@ class FleetCommands:
         valid_s = parse_amount(options.valid, "s")
         if not valid_s:
             raise ConfigError(f'--valid is {options.valid!r}; it must be a time such as "10m" or "1d"')
-        self._call_supervisor(options, "found", **dataclasses.asdict(parse_node_options(options)))
-        print(f"aurora-mysql start --join {self._call_supervisor(options, 'invite', valid_s=valid_s)['token']}")
+        own = parse_node_options(options)
+        self._call_supervisor(
+            options, SupervisorRpc.found(address=own.address, name=own.name, zone=own.zone, region=own.region)
+        )
+        token = self._call_supervisor(options, MachinesRpc.invite(valid_s=valid_s))["token"]
+        print(f"aurora-mysql start --join {token}")
         return 0
 
     def _list(self, options: argparse.Namespace) -> int:
-        print(*format_machines(self._call_supervisor(options, "machines")), sep="\n")
+        print(*format_machines(self._call_supervisor(options, MachinesRpc.machines())), sep="\n")
         return 0
 
     def _revoke(self, options: argparse.Namespace) -> int:
         digest = None if options.all else hash_secret(Token.parse(options.token).secret)
-        self._call_supervisor(options, "machines")  # raises a helpful error on a single-machine cluster
-        self._call_supervisor(options, "revoke", digest=digest)
+        self._call_supervisor(options, MachinesRpc.machines())  # raises a helpful error on a single-machine cluster
+        self._call_supervisor(options, MachinesRpc.revoke(digest=digest))
         print("all join tokens are revoked" if options.all else "the join token is revoked")
         return 0
 
@@ -116,27 +120,27 @@ class FleetCommands:
         return 0
 
     def _remove(self, options: argparse.Namespace) -> int:
-        if self._call_supervisor(options, "machines")["own"] == options.name:
+        if self._call_supervisor(options, MachinesRpc.machines())["own"] == options.name:
             raise ControlError(f"this is {options.name}: remove it from another machine")
-        self._call_supervisor(options, "machine_remove", name=options.name)
+        self._call_supervisor(options, MachinesRpc.machine_remove(name=options.name))
         print(f"{options.name} is moving its data to the other machines", flush=True)
         self._wait(options, lambda machines: all(row["name"] != options.name for row in machines["list"]))
         print(f"{options.name} is removed; its data directory is no longer needed")
-        for row in self._call_supervisor(options, "machines")["list"]:
+        for row in self._call_supervisor(options, MachinesRpc.machines())["list"]:
             if len(row["keeps"]) >= ZONE_QUORUM:
                 copies = f"{row['name']} keeps {2 * len(row['keeps'])} of the 6 copies"
                 print(f"warning: {copies}, so writes stop if it fails; add a machine", file=sys.stderr)
         return 0
 
     def _switch(self, options: argparse.Namespace) -> int:
-        self._call_supervisor(options, "region_switch", region=options.name)
+        self._call_supervisor(options, MachinesRpc.region_switch(region=options.name))
         print(f"the volume is moving to region {options.name}; writes continue", flush=True)
         self._wait(options, lambda machines: machines["region"] == options.name and machines["settled"])
         print(f"region {options.name} has the writer")
         return 0
 
     def _promote(self, options: argparse.Namespace) -> int:
-        answer = self._call_supervisor(options, "region_promote", timeout_s=_REGION_PROMOTE_TIMEOUT_S)
+        answer = self._call_supervisor(options, MachinesRpc.region_promote(), timeout_s=_REGION_PROMOTE_TIMEOUT_S)
         print(
             f"region {answer['region']} resumes at LSN {answer['lsn']}, committed {format_instant(answer['time_us'])}"
         )
@@ -146,10 +150,10 @@ class FleetCommands:
         print(f"region {answer['region']} has the writer")
         return 0
 
-    def _wait(self, options: argparse.Namespace, done: Callable[[dict[str, Any]], bool]) -> None:
+    def _wait(self, options: argparse.Namespace, done: Callable[[MachinesStatus], bool]) -> None:
         """Wait for `done` unless the move stays blocked. The cluster continues the move after the command exits."""
         progress_at_s, last_reason = time.monotonic(), ""
-        while not done(machines := self._call_supervisor(options, "machines")):
+        while not done(machines := self._call_supervisor(options, MachinesRpc.machines())):
             reason, now_s = machines.get("held_up", ""), time.monotonic()
             if not reason:
                 progress_at_s = now_s

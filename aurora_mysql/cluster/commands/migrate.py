@@ -12,6 +12,7 @@ from pathlib import Path
 from setproctitle import setproctitle
 
 from aurora_mysql.cluster.commands.subcommands import add_action, parse_duration
+from aurora_mysql.cluster.process.instance_rpc import WriterRpc
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
@@ -95,7 +96,7 @@ async def _set_password(directory: DataDir, user: str, password: str) -> None:
         raise ControlError(f"no supervisor is running on {directory.root}")
     client = await ControlClient.connect(supervisor["control_port"], directory.token())
     try:
-        await client.call("set_password", timeout_s=_SUPERVISOR_TIMEOUT_S, user=user, password=password)
+        await client.call(WriterRpc.set_password(user=user, password=password), timeout_s=_SUPERVISOR_TIMEOUT_S)
     finally:
         client.close()
 

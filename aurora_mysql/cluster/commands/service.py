@@ -11,9 +11,9 @@ import sys
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
-from typing import Any
 
-from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.commands.subcommands import CallSupervisor, add_action
+from aurora_mysql.cluster.process.instance_rpc import WriterRpc
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir, write_private
@@ -35,7 +35,7 @@ _CLIENT_OPTIONS = {"--config": True, "--data-dir": True, "--reader": False, "--r
 class ServiceCommands:
     """The operator's commands. `ask` sends a request to the supervisor."""
 
-    def __init__(self, load_config: LoadConfig, ask: Callable[..., Any]) -> None:
+    def __init__(self, load_config: LoadConfig, ask: CallSupervisor) -> None:
         self._load_config = load_config
         self._call_supervisor = ask
 
@@ -129,7 +129,7 @@ class ServiceCommands:
         password = config.read_admin_password()
         directory.save_password(password, root)
         try:
-            answer = self._call_supervisor(options, "reset_administrator")
+            answer = self._call_supervisor(options, WriterRpc.reset_administrator())
         except BaseException:  # the account still has its old password
             if old_content is None:
                 password_path.unlink()

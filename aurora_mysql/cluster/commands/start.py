@@ -198,20 +198,20 @@ def _describe_wait(supervisor: Supervisor) -> str:
     """Return what keeps the cluster from being ready, as the object of "waiting for"."""
     fleet = supervisor.fleet
     # With several machines, exits are no proof of a fault: an instance can't start without the others' storage.
-    for member in supervisor.members.values() if fleet is None else ():
+    for member in supervisor.group.members.values() if fleet is None else ():
         if member.exits >= _CRASH_LOOP_EXITS and not member.available:
             return f"{member.id}{CRASH_LOOP_TEXT}{supervisor.directory.log(member.id)}"
     # The router exits sooner than an instance that has the same fault, so wait to see what the instances do.
-    is_only_router = fleet is not None or all(member.available for member in supervisor.members.values())
+    is_only_router = fleet is not None or all(member.available for member in supervisor.group.members.values())
     if is_only_router and supervisor.router.exits >= _CRASH_LOOP_EXITS and not supervisor.router.is_ready:
         return f"the router{CRASH_LOOP_TEXT}{supervisor.directory.log(ROUTER)}"
-    if fleet is not None and fleet.writer is None:
-        view = fleet.view()
+    if fleet is not None and fleet.state.writer is None:
+        view = fleet.state.view()
         if absent := [machine.name for machine in view.roster.machines if machine.name not in view.reports]:
             return f"other machines: no contact with {', '.join(absent)}"
-    if pending := [member.id for member in supervisor.members.values() if not member.available]:
+    if pending := [member.id for member in supervisor.group.members.values() if not member.available]:
         return f"{', '.join(pending)} to start"
-    if supervisor.writer() is None and (fleet is None or fleet.writer is None):
+    if supervisor.group.writer() is None and (fleet is None or fleet.state.writer is None):
         return "a writer to be elected"
     return "the readers to catch up and the endpoints to open"
 

@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from aurora_mysql.cluster.commands.health import assess_health
+from aurora_mysql.cluster.process.status_document import (
+    CopyDocument,
+    InstanceStatus,
+    MachinesStatus,
+    StatusDocument,
+    VolumeDocument,
+)
 from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
 from aurora_mysql.util.addresses import format_endpoint
 
@@ -42,7 +48,7 @@ def _format_ms(value_ms: float | None) -> str:
     return "-" if value_ms is None else f"{value_ms:.1f} ms"
 
 
-def format_machines(document: Mapping[str, Any]) -> list[str]:
+def format_machines(document: MachinesStatus) -> list[str]:
     """Format the `machines` object of the status document."""
     rows = []
     for row in document["list"]:
@@ -69,7 +75,7 @@ def format_machines(document: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def format_status(document: Mapping[str, Any]) -> str:
+def format_status(document: StatusDocument) -> str:
     """Format the status document, which ``--json`` prints unformatted."""
     lines = []
     if not document.get("supervisor", True):
@@ -105,12 +111,12 @@ def format_status(document: Mapping[str, Any]) -> str:
         changes = _pluralize(backup["backtrack"]["change_records"], "change record")
         lines.append(_format_field("backup", f"restorable from {backup['earliest_restorable']}, {snapshots}"))
         lines.append(_format_field("backtrack", f"possible from {backup['backtrack']['earliest']}, {changes}"))
-    if (archive := (volume or {}).get("archive")) and (archive["url"] or archive["lag_s"]):
+    if volume is not None and (archive := volume.get("archive")) and (archive["url"] or archive["lag_s"]):
         lines.append(_format_field("archive", f"in {archive['url'] or 'the zones'}, {archive['lag_s']:.1f} s behind"))
     return "\n".join(lines)
 
 
-def _format_instances(instances: Sequence[Mapping[str, Any]], addresses: Mapping[str, str]) -> list[str]:
+def _format_instances(instances: Sequence[InstanceStatus], addresses: Mapping[str, str]) -> list[str]:
     return _format_table(
         [
             {
@@ -122,14 +128,14 @@ def _format_instances(instances: Sequence[Mapping[str, Any]], addresses: Mapping
                 "LSN": str(item["applied_lsn"]),
                 "LAG": _format_ms(item["lag_ms"]),
                 "WARM": "" if item.get("warm_percent") is None else f"{item['warm_percent']:g}%",
-                "ROW STORE": "" if item.get("row_store") in (None, "ready") else item["row_store"],
+                "ROW STORE": "" if item.get("row_store") == "ready" else item.get("row_store") or "",
             }
             for item in instances
         ]
     )
 
 
-def _format_copies(copies: Sequence[Mapping[str, Any]]) -> list[str]:
+def _format_copies(copies: Sequence[CopyDocument]) -> list[str]:
     return _format_table(
         [
             {
@@ -146,7 +152,7 @@ def _format_copies(copies: Sequence[Mapping[str, Any]]) -> list[str]:
     )
 
 
-def _format_volume(volume: Mapping[str, Any]) -> list[str]:
+def _format_volume(volume: VolumeDocument) -> list[str]:
     usage, scrub, chunks = volume["usage"], volume["scrub"], volume["chunk_scrub"]
     disk = volume.get("disk", {})  # a writer of an earlier release reports none
     free_bytes = min((copy["free_bytes"] for copy in volume["copies"] if copy["free_bytes"] is not None), default=None)

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.state.config_values import parse_amount
 
 CONFIG_HELP = "configuration file (default: conf/cluster.toml, if present)"
 DATA_DIR_HELP = "data directory (default: data_dir in the configuration, or ./data)"
+
+#: Runs a command, and returns its exit code.
+RunCommand = Callable[[argparse.Namespace], int]
 
 
 class CallSupervisor(Protocol):
@@ -20,9 +23,11 @@ class CallSupervisor(Protocol):
     def __call__(self, options: argparse.Namespace, request: Request[R], /, *, timeout_s: float = ...) -> R: ...
 
 
-def add_action(actions: Any, name: str, text: str, run: Any = None) -> argparse.ArgumentParser:
+def add_action(
+    actions: argparse._SubParsersAction[argparse.ArgumentParser], name: str, text: str, run: RunCommand | None = None
+) -> argparse.ArgumentParser:
     """Add a sub-parser to `actions`. `run` overrides the parent command's handler."""
-    sub: argparse.ArgumentParser = actions.add_parser(name, help=text, description=text)
+    sub = actions.add_parser(name, help=text, description=text)
     if run is not None:
         sub.set_defaults(run=run)
     # These options may come before or after the action. SUPPRESS keeps a value that was given before it.

@@ -11,12 +11,14 @@ import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from typing import Any
+from typing import Any, TypeAlias
 
 import pymysql
 from pymysql.constants import ER
 
 from aurora_mysql.cluster.fleet.remote_writer import fetch_durable_lsn, find_remote_writer
+from aurora_mysql.cluster.process.instance_report import InstanceReport
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
@@ -32,7 +34,9 @@ _MAX_REPORTED_KEYS = 100
 _BLOCKED = "not checked, because another session or a prepared XA transaction holds a lock on it"
 _USER_SCHEMA_FILTER = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
+#: The driver chooses the type of each value.
 Row = tuple[Any, ...]
+_Session: TypeAlias = "pymysql.Connection[pymysql.cursors.Cursor]"
 
 
 def find_unmatched_rows(left: Iterable[Row], right: Iterable[Row]) -> list[Row]:
@@ -79,12 +83,17 @@ def verify_tables(
     settings = (
         f"SET aurora_memory_plans = OFF, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = {_TIMEOUT_S}"
     )
-    account: dict[str, Any] = {"user": user, "password": password, "autocommit": True, "init_command": settings}
+
+    def connect(instance: str) -> _Session:
+        host, port = addresses[instance]
+        return pymysql.connect(
+            host=host, port=port, user=user, password=password, autocommit=True, init_command=settings
+        )
+
     try:
         with ExitStack() as stack:
-            connect_args = {name: {"host": host, "port": port, **account} for name, (host, port) in addresses.items()}
-            sessions = {name: stack.enter_context(pymysql.connect(**args)) for name, args in connect_args.items()}
-            lock_session = stack.enter_context(pymysql.connect(**connect_args[writer]))
+            sessions = {name: stack.enter_context(connect(name)) for name in addresses}
+            lock_session = stack.enter_context(connect(writer))
             for database, table in _select_tables(lock_session, names):
                 name = f"{backtick(database)}.{backtick(table)}"
                 if not _try_lock_table(lock_session, name):
@@ -98,7 +107,7 @@ def verify_tables(
         raise ControlError(f"failed to compare tables: {error}") from error
 
 
-def _try_lock_table(session: Any, table: str) -> bool:
+def _try_lock_table(session: _Session, table: str) -> bool:
     """Block writes to `table`. Return False if a transaction that has written to it doesn't end in time."""
     try:
         session.query(f"LOCK TABLES {table} READ")
@@ -109,20 +118,20 @@ def _try_lock_table(session: Any, table: str) -> bool:
     return True
 
 
-def _fetch_status(directory: DataDir, instance: str) -> dict[str, Any]:
-    status: dict[str, Any] | None = asyncio.run(try_call_process(directory, instance, "status"))
+def _fetch_status(directory: DataDir, instance: str) -> InstanceReport:
+    status = asyncio.run(try_call_process(directory, instance, InstanceRpc.status()))
     if status is None:
         raise ControlError(f"{instance} does not answer; see `aurora-mysql status`")
     return status
 
 
-def _stream_rows(session: Any, sql: str) -> Iterator[Row]:
+def _stream_rows(session: _Session, sql: str) -> Iterator[Row]:
     with session.cursor(pymysql.cursors.SSCursor) as cursor:
         cursor.execute(sql)
         yield from cursor
 
 
-def _select_tables(session: Any, names: Sequence[str]) -> list[Row]:
+def _select_tables(session: _Session, names: Sequence[str]) -> list[Row]:
     source = f"information_schema.tables WHERE table_type = 'BASE TABLE' AND {_USER_SCHEMA_FILTER}"
     tables = sorted(_stream_rows(session, f"SELECT table_schema, table_name FROM {source}"))
     selected = {name: [table for table in tables if name in (table[0], ".".join(table))] for name in names}
@@ -132,7 +141,7 @@ def _select_tables(session: Any, names: Sequence[str]) -> list[Row]:
     return list(itertools.chain(*selected.values())) if names else tables
 
 
-def _open_views(directory: DataDir, sessions: Mapping[str, Any], writer: str, lsn: int) -> None:
+def _open_views(directory: DataDir, sessions: Mapping[str, _Session], writer: str, lsn: int) -> None:
     until_s = time.monotonic() + _TIMEOUT_S
     for instance, session in sessions.items():
         while instance != writer and _fetch_status(directory, instance)["visible_lsn"] < lsn:
@@ -142,7 +151,7 @@ def _open_views(directory: DataDir, sessions: Mapping[str, Any], writer: str, ls
         session.query("START TRANSACTION WITH CONSISTENT SNAPSHOT")
 
 
-def _find_differences(sessions: Mapping[str, Any], writer: str, table: str) -> Iterator[str]:
+def _find_differences(sessions: Mapping[str, _Session], writer: str, table: str) -> Iterator[str]:
     """Yield the differences in one table. Rows are identified by primary key, or by all columns if there is none."""
     columns = list(_stream_rows(sessions[writer], f"SHOW COLUMNS FROM {table}"))
     key = [index for index, column in enumerate(columns) if column[3] == "PRI"] or range(len(columns))

@@ -14,14 +14,16 @@ import logging
 import random
 import resource
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Unpack
 
 from aurora_mysql.cluster.fleet import tunnels
+from aurora_mysql.cluster.fleet.fleet_rpc import GatewayPorts, GatewayRoutes, GatewayRpc, PeerRpc
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
-from aurora_mysql.cluster.fleet.tunnels import StreamPair, encode_line
-from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer
+from aurora_mysql.cluster.fleet.tunnels import StreamPair, TunnelHeader, encode_line
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
+from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer, Handlers
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -42,35 +44,25 @@ _MAX_CONNECTIONS, _LISTEN_RETRY_S = 20_000, 5.0
 _MAX_UNAUTHENTICATED = 16
 
 
-@dataclass(frozen=True, slots=True)
-class Routes:
-    """The routing table that the supervisor sends to the gateway. The field names are part of the protocol.
-
-    Attributes:
-        ports: each local instance's ports for proxied clients and for redo.
-        writer: the writer's machine, instance and epoch, if it is remote.
-        readers: machine and instance of the reader endpoint's targets, if they are remote.
-        lost: machines that are completely unreachable.
-        deposed: machines whose supervisor does not answer while the writer is on another machine. A stale writer may
-            still run there, so the gateway closes its client connections to that writer.
-        forwarded: the custom endpoints and instance addresses with remote members (state/custom_endpoints.py).
-        hosts: the addresses of the cluster endpoint and the reader endpoint, which a rename changes.
-    """
-
-    ports: dict[str, list[int]] = field(default_factory=dict)
-    writer: list[Any] | None = None
-    readers: list[list[str]] = field(default_factory=list)
-    lost: list[str] = field(default_factory=list)
-    deposed: list[str] = field(default_factory=list)
-    forwarded: list[dict[str, Any]] = field(default_factory=list)
-    hosts: list[str] = field(default_factory=list)
+def _fill_routes(routes: GatewayRoutes) -> GatewayRoutes:
+    """Return the routes with every key, including those that a supervisor of an earlier release doesn't send."""
+    return {
+        "ports": {},
+        "writer": None,
+        "readers": [],
+        "lost": [],
+        "deposed": [],
+        "forwarded": [],
+        "hosts": [],
+        **routes,
+    }
 
 
 class Gateway:
     def __init__(self, directory: DataDir, config: ClusterConfig, node_dir: NodeDirectory) -> None:
         self._directory, self._config, self._node_dir = directory, config, node_dir
         self._state, self._token = directory.load(), directory.token()
-        self._routes = Routes()
+        self._routes = _fill_routes({})
         self._redo_port = self._link_port = self._unauthenticated = 0
         proxies: dict[str, Serve] = {
             "writer": self._proxy_to_writer,
@@ -86,9 +78,10 @@ class Gateway:
         self._forwarders_lock = asyncio.Lock()
         #: The remote machine and the kind of each open tunnel. The kind is the tunnel's target, such as "writer", with
         #: the prefix "here: " if the tunnel is inbound.
-        self._tunnels: dict[asyncio.Task[Any], tuple[str, str]] = {}
+        self._tunnels: dict[asyncio.Task[object], tuple[str, str]] = {}
         self._retiring = asyncio.Event()
         self._health = MetricsServer(None, health=HealthCheck(self._state.cluster_id, self._probes))
+        self.handlers = Handlers(GatewayRpc.route.bind(self._route), GatewayRpc.retire.bind(self._retire))
 
     async def run(self) -> None:
         """Serve until the gateway is retired and its last client has disconnected.
@@ -102,7 +95,7 @@ class Gateway:
         listener = ConnectionServer("machine", self._serve_machine, max_connections=_MAX_CONNECTIONS)
         redo = ConnectionServer("redo", self._proxy_redo)
         links = ConnectionServer("link", self._proxy_link, max_connections=_MAX_CONNECTIONS)
-        control = ControlServer(self._handle, self._token)
+        control = ControlServer(self.handlers.handle, self._token)
         await listener.start(
             listen_address(own.address),
             own.port,
@@ -130,39 +123,38 @@ class Gateway:
 
     def _probes(self) -> list[Probe]:
         """Query the instances for every health check, because a dead supervisor's last report would be stale."""
-        return [self._probe(name) for name in self._routes.ports]
+        return [self._probe(name) for name in self._routes["ports"]]
 
     async def _probe(self, name: str) -> InstanceReport | None:
-        probe: Probe = try_call_process(self._directory, name, "status")
+        probe: Probe = try_call_process(self._directory, name, InstanceRpc.status())
         try:
             # The timeout includes connecting, which blocks once a stalled instance's backlog is full.
             return await asyncio.wait_for(probe, _HEALTH_TIMEOUT_S)
         except TimeoutError:
             return None
 
-    async def _handle(self, op: str, args: dict[str, Any]) -> Any:
-        if op == "retire":
-            return self._retiring.set()
-        if op != "route":
-            raise ControlError(f"unknown request {op!r}")
-        routes = self._routes = Routes(**{name: value for name, value in args.items() if name in Routes.__slots__})
+    async def _retire(self) -> None:
+        self._retiring.set()
+
+    async def _route(self, **received: Unpack[GatewayRoutes]) -> GatewayPorts:
+        routes = self._routes = _fill_routes(received)
         for task, (machine, kind) in self._tunnels.items():
             # Keep supervisor connections: they detect that a lost machine is back.
-            if (machine in routes.lost and kind != "here: supervisor") or (
-                machine in routes.deposed and kind == "writer"
+            if (machine in routes["lost"] and kind != "here: supervisor") or (
+                machine in routes["deposed"] and kind == "writer"
             ):
                 task.cancel()  # otherwise clients hang for minutes and transactions keep their locks
-        if routes.hosts and routes.hosts != [self._config.host, self._config.reader_host]:
-            await self._move(*routes.hosts)
+        if routes["hosts"] and routes["hosts"] != [self._config.host, self._config.reader_host]:
+            await self._move(*routes["hosts"])
         config, state = self._config, self._state
-        listens = await self._listen("writer", routes.writer is not None, config.host, state.port)
-        listens &= await self._listen("reader", bool(routes.readers), config.reader_host, state.reader_port)
+        listens = await self._listen("writer", routes["writer"] is not None, config.host, state.port)
+        listens &= await self._listen("reader", bool(routes["readers"]), config.reader_host, state.reader_port)
         if state.postgresql_port:
             listens &= await self._listen(
-                "PostgreSQL writer", routes.writer is not None, config.host, state.postgresql_port
+                "PostgreSQL writer", routes["writer"] is not None, config.host, state.postgresql_port
             )
             listens &= await self._listen(
-                "PostgreSQL reader", bool(routes.readers), config.reader_host, state.postgresql_reader_port
+                "PostgreSQL reader", bool(routes["readers"]), config.reader_host, state.postgresql_reader_port
             )
         await self._update_forwarders()
         return {"redo_port": self._redo_port, "link_port": self._link_port, "listens": listens}
@@ -194,7 +186,7 @@ class Gateway:
     async def _update_forwarders(self) -> None:
         """Listen on the forwarded addresses. Members on this machine listen there too, and the kernel shares them."""
         async with self._forwarders_lock:
-            wanted = {(endpoint["host"], endpoint["port"]) for endpoint in self._routes.forwarded}
+            wanted = {(endpoint["host"], endpoint["port"]) for endpoint in self._routes["forwarded"]}
             for address in self._forwarders.keys() - wanted:
                 self._forwarders.pop(address).stop_listening()
             for address in wanted - self._forwarders.keys():
@@ -210,37 +202,44 @@ class Gateway:
     async def _proxy_to_member(
         self, address: tuple[str, int], reader: asyncio.StreamReader, client: asyncio.StreamWriter
     ) -> None:
-        endpoint = next((one for one in self._routes.forwarded if (one["host"], one["port"]) == address), None)
+        endpoint = next((one for one in self._routes["forwarded"] if (one["host"], one["port"]) == address), None)
         if endpoint is None:
             return
-        header, targets = {**_describe_client(client), "listener": address}, endpoint["targets"]
+        header: TunnelHeader = {**_describe_client(client), "listener": address}
+        targets = endpoint["targets"]
         if endpoint["protocol"]:  # a cancel request must reach the machine of its session
             header["protocol"] = endpoint["protocol"]
             chosen = max((target[0] for target in targets), key=lambda name: hash((name, header["client"])))
             targets = [target for target in targets if target[0] == chosen]
         machine, instance, role = random.choice(targets)
-        await self._proxy((reader, client), machine, to=role, instance=instance, **header)
+        await self._proxy((reader, client), machine, {**header, "to": role, "instance": instance})
 
     # -- outbound -------------------------------------------------------------------------------------------------
 
-    async def _proxy_to_writer(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter, **header: Any) -> None:
-        if (writer := self._routes.writer) is not None:
-            header.update(_describe_client(client))
-            await self._proxy((reader, client), writer[0], to="writer", instance=writer[1], **header)
+    async def _proxy_to_writer(
+        self, reader: asyncio.StreamReader, client: asyncio.StreamWriter, protocol: str = ""
+    ) -> None:
+        if (writer := self._routes["writer"]) is not None:
+            header: TunnelHeader = {**_describe_client(client), "to": "writer", "instance": writer[1]}
+            if protocol:
+                header["protocol"] = protocol
+            await self._proxy((reader, client), writer[0], header)
 
     async def _proxy_to_reader(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
-        if self._routes.readers:
-            machine, instance = random.choice(self._routes.readers)
-            await self._proxy((reader, client), machine, to="reader", instance=instance, **_describe_client(client))
+        if self._routes["readers"]:
+            machine, instance = random.choice(self._routes["readers"])
+            await self._proxy(
+                (reader, client), machine, {**_describe_client(client), "to": "reader", "instance": instance}
+            )
 
     async def _proxy_postgresql_to_reader(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
         """Choose the machine by the client's address, so that a cancel request reaches the machine of its session."""
-        if readers := self._routes.readers:
+        if readers := self._routes["readers"]:
             header = _describe_client(client)
             machine = max((name for name, _ in readers), key=lambda name: hash((name, header["client"])))
             instance = random.choice([instance for name, instance in readers if name == machine])
             await self._proxy(
-                (reader, client), machine, to="reader", instance=instance, protocol="postgresql", **header
+                (reader, client), machine, {**header, "to": "reader", "instance": instance, "protocol": "postgresql"}
             )
 
     async def _proxy_link(self, reader: asyncio.StreamReader, link: asyncio.StreamWriter) -> None:
@@ -251,25 +250,27 @@ class Gateway:
             raise ValueError("wrong cluster token")
         if request.get("to") not in ("writer", "reader"):
             raise ValueError("a link must lead to a writer or a reader")
-        if machine not in self._routes.lost:
-            await self._proxy((reader, link), machine, **{**request, "port": None})  # exempt from security groups
+        if machine not in self._routes["lost"]:
+            await self._proxy((reader, link), machine, {**request, "port": None})  # exempt from security groups
 
     async def _proxy_redo(self, reader: asyncio.StreamReader, follower: asyncio.StreamWriter) -> None:
-        if (writer := self._routes.writer) is not None:
+        if (writer := self._routes["writer"]) is not None:
             # Compress only between regions. Within a region, bandwidth is cheaper than CPU time.
             is_cross_region = self._node_dir.own_machine.region != getattr(
                 self._node_dir.roster.find(writer[0]), "region", ""
             )
-            await self._proxy((reader, follower), writer[0], to="redo", instance=writer[1], packed=is_cross_region)
+            await self._proxy(
+                (reader, follower), writer[0], {"to": "redo", "instance": writer[1], "packed": is_cross_region}
+            )
 
-    async def _proxy(self, local: StreamPair, name: str, **request: Any) -> None:
+    async def _proxy(self, local: StreamPair, name: str, request: TunnelHeader) -> None:
         machine = self._node_dir.roster.find(name)
         if machine is None:
             return
         tune_socket(local[1].get_extra_info("socket"), idle_s=600)
 
         async def relay() -> None:
-            remote = await tunnels.open_tunnel(self._node_dir, machine, **request)
+            remote = await tunnels.open_tunnel(self._node_dir, machine, request["to"], header=request)
             await tunnels.relay_streams(local, remote, tunnels.make_decompressor() if request.get("packed") else None)
 
         await self._track_tunnel(name, request["to"], relay)
@@ -315,10 +316,10 @@ class Gateway:
                 lambda: tunnels.relay_streams((reader, writer), local, recode, gather_s),
             )
 
-    def _target_port(self, request: dict[str, Any]) -> int:
+    def _target_port(self, request: TunnelHeader) -> int:
         if process := {"supervisor": "supervisor", "manager": MANAGER_PEERS}.get(request.get("to", "")):
-            return int((self._directory.find_process(process) or {}).get("control_port", 0))
-        client_port, redo_port = self._routes.ports.get(request.get("instance", ""), (0, 0))
+            return self._directory.find_control_port(process)
+        client_port, redo_port = self._routes["ports"].get(request.get("instance", ""), (0, 0))
         return {"writer": client_port, "reader": client_port, "redo": redo_port}.get(request.get("to", ""), 0)
 
     async def _serve_unauthenticated(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -332,9 +333,8 @@ class Gateway:
                 raise ControlError("a client certificate is required")
             control = await ControlClient.connect(self._target_port({"to": "supervisor"}), self._token)
             try:
-                writer.write(
-                    encode_line(await control.call("join", timeout_s=_JOIN_TIMEOUT_S, request=header["request"]))
-                )
+                answer = await control.call(PeerRpc.join(request=header["request"]), timeout_s=_JOIN_TIMEOUT_S)
+                writer.write(encode_line(answer))
             finally:
                 control.close()
         except ControlError as error:
@@ -343,11 +343,11 @@ class Gateway:
             self._unauthenticated -= 1
 
 
-async def _read_header(reader: asyncio.StreamReader) -> dict[str, Any]:
+async def _read_header(reader: asyncio.StreamReader) -> TunnelHeader:
     async with asyncio.timeout(_HEADER_TIMEOUT_S):
         line = await reader.readline()
     try:
-        header = json.loads(line)
+        header: TunnelHeader | None = json.loads(line)
     except RecursionError:
         header = None
     if not isinstance(header, dict):
@@ -355,6 +355,6 @@ async def _read_header(reader: asyncio.StreamReader) -> dict[str, Any]:
     return header
 
 
-def _describe_client(client: asyncio.StreamWriter) -> dict[str, Any]:
+def _describe_client(client: asyncio.StreamWriter) -> TunnelHeader:
     host = (client.get_extra_info("peername") or ("",))[0]
     return {"client": host, "own": is_local_peer(client.transport), "port": get_local_port(client.transport)}

@@ -15,10 +15,10 @@ import socket
 import ssl
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.cluster.fleet.admission import find_predecessor
 from aurora_mysql.cluster.fleet.etcd import check_etcd
+from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest, JoinResponse
 from aurora_mysql.cluster.fleet.tunnels import encode_line
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
@@ -146,16 +146,26 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
                 raise ConfigError(f"the server at {token.address} is not the machine that issued this token")
             own = dataclasses.replace(own, address=own.address or connection.getsockname()[0])
             check_address(config, own.address)
-            request = {"secret": token.secret, "key": certificates.public_key_pem(key), "port": config.machine_port}
-            request |= {"cluster": config.name, "versions": PROTOCOL_VERSIONS, **dataclasses.asdict(own)}
+            request: JoinRequest = {
+                "secret": token.secret,
+                "key": certificates.public_key_pem(key),
+                "port": config.machine_port,
+                "cluster": config.name,
+                "versions": PROTOCOL_VERSIONS,
+                "address": own.address,
+                "name": own.name,
+                "zone": own.zone,
+                "region": own.region,
+            }
             connection.sendall(encode_line({"to": "join", "request": request}))
             with connection.makefile("rb") as lines:
-                answer = json.loads(lines.readline())
+                received = json.loads(lines.readline())
     except (OSError, ValueError) as error:
         where = format_endpoint(token.address, token.port)
         raise ConfigError(f"no answer from the cluster at {where}: {describe_error(error)}") from None
-    if "refused" in answer:
-        raise ConfigError(f"the cluster refused the join request: {answer['refused']}")
+    if "refused" in received:
+        raise ConfigError(f"the cluster refused the join request: {received['refused']}")
+    answer: JoinResponse = received
     for zone in ZONES:
         (directory.root / "volume" / zone).mkdir(parents=True, exist_ok=True)
     for name, text in answer["files"].items():
@@ -172,7 +182,7 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
 
 
 def enroll_machine(
-    node_dir: NodeDirectory, state: ClusterState, request: dict[str, Any], lost: Collection[str] = ()
+    node_dir: NodeDirectory, state: ClusterState, request: JoinRequest, lost: Collection[str] = ()
 ) -> tuple[Machine, str]:
     """Return the roster entry and the certificate for a join request whose secret has been checked.
 
@@ -185,7 +195,7 @@ def enroll_machine(
         raise ConfigError("it runs an incompatible release")
     taken = {roster.founder, *(machine.name for machine in roster.machines)}
     numbered = (f"machine-{number}" for number in range(2, len(taken) + 3))
-    name, zone, region, address = (request[key] for key in ("name", "zone", "region", "address"))
+    name, zone, region, address = request["name"], request["zone"], request["region"], request["address"]
     if (old := find_predecessor(roster, address, int(request["port"]), lost)) is not None:
         name, zone, region = name or ("" if old.leaving else old.name), zone or old.zone, region or old.region
     name, region = name or next(one for one in numbered if one not in taken), region or roster.region
@@ -201,7 +211,7 @@ def enroll_machine(
 
 def build_join_response(
     directory: DataDir, state: ClusterState, roster: Roster, name: str, certificate: str
-) -> dict[str, Any]:
+) -> JoinResponse:
     """Build the response that :func:`join` receives."""
     paths = [path for pattern in _SHARED_FILES for path in directory.root.glob(pattern)]
     return {

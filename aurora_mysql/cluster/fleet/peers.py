@@ -7,10 +7,11 @@ import logging
 import math
 import time
 from collections.abc import Callable
-from typing import Any
 
+from aurora_mysql.cluster.fleet.fleet_rpc import PeerRpc
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
+from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.node_directory import NodeDirectory
@@ -54,11 +55,11 @@ class Peer:
         """The newest report, or None if it is older than the timeout."""
         return self.last_report if time.monotonic() - self._last_seen_s < self._silence_s else None
 
-    async def call(self, op: str, timeout_s: float = 10.0, **args: Any) -> Any:
+    async def call(self, request: Request[R], timeout_s: float = 10.0) -> R:
         """Send a request. Raises ControlError, without waiting for `timeout_s` if the peer becomes unreachable."""
         if self._control is None:
             raise ControlError(f"{self._machine.name} does not answer: {self.error}")
-        return await self._control.call(op, timeout_s=timeout_s, **args)
+        return await self._control.call(request, timeout_s=timeout_s)
 
     def close(self) -> None:
         self._task.cancel()
@@ -84,7 +85,8 @@ class Peer:
         try:
             while True:
                 sent_s = time.monotonic()
-                answer = await control.call("report", timeout_s=self._silence_s, version=self._node_dir.roster.version)
+                request = PeerRpc.report(version=self._node_dir.roster.version)
+                answer = await control.call(request, timeout_s=self._silence_s)
                 if self.error:
                     log.info("%s answers", self._machine.name)
                 self.last_report, self._last_seen_s, self.error = Report.from_json(answer), sent_s, ""

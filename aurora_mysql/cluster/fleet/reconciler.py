@@ -7,11 +7,10 @@ import contextlib
 import logging
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any
 
 from aurora_mysql.cluster.fleet import election
 from aurora_mysql.cluster.fleet.roster_controller import RosterController
-from aurora_mysql.cluster.fleet.sidecars import STORAGE
+from aurora_mysql.cluster.fleet.sidecars import Sidecar
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.process.rpc import ControlError
@@ -30,16 +29,18 @@ _HANDOVER_TIMEOUT_S = 10.0
 class Reconciler:
     """Reconciles one machine. The caller of every method holds the supervisor's lock."""
 
-    def __init__(self, supervisor: InstanceGroup, fleet: FleetState, roster_controller: RosterController) -> None:
-        self._supervisor, self._fleet, self._node_dir = supervisor, fleet, fleet.node_dir
-        self._roster_controller = roster_controller
+    def __init__(
+        self, group: InstanceGroup, fleet: FleetState, roster_controller: RosterController, storage: Sidecar
+    ) -> None:
+        self._group, self._fleet, self._node_dir = group, fleet, fleet.node_dir
+        self._roster_controller, self._storage = roster_controller, storage
         self._retry_s = 0.0
 
-    async def reconcile(self, fail_over: Callable[[str | None], Awaitable[Any]]) -> None:
-        fleet, writer, own = self._fleet, self._supervisor.writer(), self._node_dir.own_machine
+    async def reconcile(self, fail_over: Callable[[str | None], Awaitable[object]]) -> None:
+        fleet, writer, own = self._fleet, self._group.writer(), self._node_dir.own_machine
         if fleet.pending_roster is not None:
             await self.switch_volume(fleet.pending_roster)
-        elif writer is not None and writer.epoch < self._supervisor.epoch and writer.process is not None:
+        elif writer is not None and writer.epoch < self._group.epoch and writer.process is not None:
             log.warning("%s is a writer of an older epoch; killing it", writer.id)
             writer.is_writer = False
             writer.process.kill()
@@ -57,12 +58,12 @@ class Reconciler:
                     log.info("the writer must move off this machine, but can't yet: %s", error)
                     self._retry_s = time.monotonic() + _RETRY_S
 
-    async def hand_over_before_stop(self, fail_over: Callable[[str | None], Awaitable[Any]]) -> None:
+    async def hand_over_before_stop(self, fail_over: Callable[[str | None], Awaitable[object]]) -> None:
         """Move the writer to another machine, so that the others need not wait for a timeout to notice the stop."""
-        writer, target = self._supervisor.writer(), election.choose_successor(self._fleet.view())
+        writer, target = self._group.writer(), election.choose_successor(self._fleet.view())
         if writer is None or writer.process is None or target is None:
             return
-        process, config = writer.process, self._supervisor.config
+        process, config = writer.process, self._group.config
         try:
             # The target's machine may be stopping too, and then never answers.
             async with asyncio.timeout(config.drain_timeout_s + config.machine_silence_s + _HANDOVER_TIMEOUT_S):
@@ -80,19 +81,19 @@ class Reconciler:
         `source` names the local instance whose checkpoint at `lsn` seeds that volume; it is empty on the other
         machines.
         """
-        supervisor, directory = self._supervisor, self._supervisor.directory
-        await supervisor.stop_instances()
+        group, directory = self._group, self._group.directory
+        await group.stop_instances()
         if source:
-            await asyncio.to_thread(region_promotion.add_copies, directory, supervisor.state.cluster_id, lsn)
+            await asyncio.to_thread(region_promotion.add_copies, directory, group.state.cluster_id, lsn)
         else:
             await asyncio.to_thread(region_promotion.begin, directory)
-        for name in supervisor.members:
+        for name in group.members:
             if path_checks.exists(directory.instance(name)):
                 mark_unusable(directory.instance(name), "the volume was recreated")
         await asyncio.to_thread(region_promotion.finish, directory)
-        supervisor.state.medium = ChunkBackend()  # any object store belongs to the old region
-        directory.save(supervisor.state)
+        group.state.medium = ChunkBackend()  # any object store belongs to the old region
+        directory.save(group.state)
         self._node_dir.save(self._node_dir.name, roster)
         self._fleet.pending_roster = None
-        await self._fleet.restart_sidecar(STORAGE)
-        supervisor.start_instances()
+        await self._storage.kill()  # the next tick restarts it
+        group.start_instances()

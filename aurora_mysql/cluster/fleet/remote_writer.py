@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import json
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status import try_call_process
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.config import connect_address
 from aurora_mysql.cluster.state.data_dir import DataDir
 
@@ -30,7 +30,7 @@ def find_remote_writer(directory: DataDir) -> RemoteWriter:
     state = directory.load()
     if not state.machine:
         raise ControlError(_NO_WRITER)
-    status: dict[str, Any] | None = asyncio.run(try_call_process(directory, "supervisor", "status", _STATUS_TIMEOUT_S))
+    status = asyncio.run(try_call_process(directory, "supervisor", SupervisorRpc.status(), _STATUS_TIMEOUT_S))
     if status is None:
         raise ControlError(
             "the writer is not on this machine, and no supervisor answers here: run `aurora-mysql start`"
@@ -44,7 +44,7 @@ def find_remote_writer(directory: DataDir) -> RemoteWriter:
 
 def fetch_durable_lsn(directory: DataDir) -> int:
     """Return the writer's VDL, which covers every acknowledged commit. Raises ControlError if there is no writer."""
-    volume = asyncio.run(try_call_process(directory, "supervisor", "volume", _STATUS_TIMEOUT_S))
+    volume = asyncio.run(try_call_process(directory, "supervisor", SupervisorRpc.volume(), _STATUS_TIMEOUT_S))
     if volume is None:
         raise ControlError(_NO_WRITER)
     return int(volume["vdl"])

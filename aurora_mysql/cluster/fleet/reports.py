@@ -3,11 +3,52 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any, NotRequired, TypedDict
 
 from aurora_mysql.cluster.members.failover import Candidate
+from aurora_mysql.cluster.process.status_document import InstanceStatus
+from aurora_mysql.network.roster import RosterDocument
+
+if TYPE_CHECKING:
+    from aurora_mysql.storage.quorum.membership import LayoutDocument
+
+
+class _TermDocument(TypedDict):
+    term: int
+    machine: str
+
+
+class _CandidateDocument(TypedDict):
+    id: str
+    lsn: int
+    tier: int
+    lag_ms: NotRequired[float]
+    is_warm: NotRequired[bool]
+    has_tables: NotRequired[bool]
+
+
+class ReportDocument(TypedDict, total=False):
+    """A :class:`Report` as it is sent. An earlier release lacks the later keys. `roster` is sent only if it is new."""
+
+    version: Sequence[int]
+    claim: _TermDocument
+    holds: bool
+    epoch: int
+    writer: str
+    candidates: Sequence[_CandidateDocument]
+    instances: Sequence[InstanceStatus]
+    places: Sequence[LayoutDocument]
+    placed: int
+    release: str
+    held_up: str
+    has_room: bool
+    etcd_fault: str
+    link_targets: Sequence[str]
+    checkpoint_rank: int
+    quarantined: Sequence[str]
+    roster: RosterDocument
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -44,8 +85,8 @@ class Report:
     epoch: int = 0
     writer: str = ""
     candidates: tuple[Candidate, ...] = ()
-    instances: tuple[Mapping[str, Any], ...] = ()
-    places: tuple[Mapping[str, Any], ...] = ()
+    instances: tuple[InstanceStatus, ...] = ()
+    places: tuple[LayoutDocument, ...] = ()
     placed: int = -1
     release: str = ""
     held_up: str = ""
@@ -60,11 +101,9 @@ class Report:
         """The ids of the readers that accept clients."""
         return [item["id"] for item in self.instances if (item["role"], item["state"]) == ("reader", "available")]
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> ReportDocument:
         """Return the fields without copying them deeply: every other machine asks ten times a second."""
-        values = {field.name: getattr(self, field.name) for field in dataclasses.fields(self)}
-        claim = {"term": self.claim.term, "machine": self.claim.machine}
-        candidates = [
+        candidates: list[_CandidateDocument] = [
             {
                 "id": one.id,
                 "lsn": one.lsn,
@@ -75,12 +114,30 @@ class Report:
             }
             for one in self.candidates
         ]
-        return {**values, "claim": claim, "candidates": candidates}
+        return {
+            "version": self.version,
+            "claim": {"term": self.claim.term, "machine": self.claim.machine},
+            "holds": self.holds,
+            "epoch": self.epoch,
+            "writer": self.writer,
+            "candidates": candidates,
+            "instances": self.instances,
+            "places": self.places,
+            "placed": self.placed,
+            "release": self.release,
+            "held_up": self.held_up,
+            "has_room": self.has_room,
+            "etcd_fault": self.etcd_fault,
+            "link_targets": self.link_targets,
+            "checkpoint_rank": self.checkpoint_rank,
+            "quarantined": self.quarantined,
+        }
 
     @classmethod
-    def from_json(cls, document: Mapping[str, Any]) -> Report:
+    def from_json(cls, document: ReportDocument) -> Report:
         """Parse a report, ignoring fields that a later release has added."""
-        values = {field.name: document[field.name] for field in dataclasses.fields(cls) if field.name in document}
+        known = {field.name for field in dataclasses.fields(cls)}
+        values: dict[str, Any] = {name: value for name, value in document.items() if name in known}
         values.update({name: tuple(value) for name, value in values.items() if isinstance(value, list)})
         values["claim"] = LeaderTerm(document["claim"]["term"], document["claim"]["machine"])
         values["candidates"] = tuple(

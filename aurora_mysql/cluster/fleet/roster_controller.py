@@ -7,16 +7,17 @@ import logging
 import secrets
 import time
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from aurora_mysql.cluster.fleet import admission, election, etcd
 from aurora_mysql.cluster.fleet import join as joining
 from aurora_mysql.cluster.fleet.election import ElectionView
 from aurora_mysql.cluster.fleet.etcd_health import OK, RebuildSchedule, should_rebuild_without_writer
+from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest, JoinResponse
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import Invitation
 from aurora_mysql.cluster.state.config import MAX_READERS
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.network.node_directory import NodeDirectory
@@ -64,13 +65,13 @@ def find_blocking_reason(roster: Roster, states: Mapping[str, str], holder: Repo
 class RosterController:
     """Changes the roster. Requests run on the writer's machine, and raise ControlError or ConfigError."""
 
-    def __init__(self, supervisor: InstanceGroup, fleet: FleetState) -> None:
-        self._supervisor, self._fleet, self._node_dir = supervisor, fleet, fleet.node_dir
+    def __init__(self, group: InstanceGroup, fleet: FleetState) -> None:
+        self._group, self._fleet, self._node_dir = group, fleet, fleet.node_dir
         self._rebuilds = RebuildSchedule()
 
     def is_placed(self) -> bool:
         """Return whether the local writer reports that all data is on the machines that the roster assigns it to."""
-        writer = self._supervisor.writer()
+        writer = self._group.writer()
         return writer is not None and writer.heartbeat.get("placed") == self._node_dir.roster.moves
 
     def advance(self) -> None:
@@ -100,7 +101,7 @@ class RosterController:
         fault = self._rebuilds.due_fault(view, health, now_s)
         if not fault or not self._is_replicated(view):
             return
-        if self._supervisor.writer() is not None:
+        if self._group.writer() is not None:
             term = view.claim.term
         elif election.is_vacant(view) and should_rebuild_without_writer(view, health):
             term = view.claim.term + 1
@@ -127,16 +128,16 @@ class RosterController:
         self._publish(change(self._node_dir.roster))
         await self._wait_until(lambda: self._is_replicated(self._fleet.view()), "too few machines answer")
 
-    async def _wait_until(self, condition: Callable[[], Any], timeout_message: str) -> None:
+    async def _wait_until(self, condition: Callable[[], bool], timeout_message: str) -> None:
         deadline_s = time.monotonic() + _TIMEOUT_S
         while not condition():
             if time.monotonic() > deadline_s:
                 raise ControlError(timeout_message)
             await asyncio.sleep(0.02)
 
-    async def create_join_token(self, valid_s: float) -> dict[str, Any]:
+    async def create_join_token(self, valid_s: float) -> Invitation:
         def has_lease() -> bool:
-            writer = self._supervisor.writer()
+            writer = self._group.writer()
             return writer is not None and bool(writer.heartbeat.get("has_tenure"))
 
         await self._wait_until(has_lease, "the writer can't reach this machine's storage service (see the logs)")
@@ -149,25 +150,25 @@ class RosterController:
         await self._change(lambda roster: admission.revoke(roster, digest, time.time()))
         return True
 
-    async def join(self, request: dict[str, Any]) -> dict[str, Any]:
-        supervisor = self._supervisor
+    async def join(self, request: JoinRequest) -> JoinResponse:
+        group = self._group
         if len(self._fleet.regions()) > MAX_READERS:
             raise ControlError(f"a cluster has at most {MAX_READERS} readers")
         view = self._fleet.view()
         lost = [machine.name for machine in view.roster.machines if view.is_lost(machine.name)]
         try:
-            machine, certificate = joining.enroll_machine(self._node_dir, supervisor.state, request, lost)
+            machine, certificate = joining.enroll_machine(self._node_dir, group.state, request, lost)
         except (KeyError, TypeError, ValueError) as error:
             raise ControlError(f"malformed join request: {error}") from None
         await self._change(lambda roster: admission.admit(roster, machine, lost))
         return joining.build_join_response(
-            supervisor.directory, supervisor.state, self._node_dir.roster, machine.name, certificate
+            group.directory, group.state, self._node_dir.roster, machine.name, certificate
         )
 
     def _check_managed_clusters(self) -> None:
         """Raise ControlError unless the manager's clusters can move their copies along with this one's."""
         staying = {machine.name for machine in self._node_dir.roster.eligible_machines()}
-        for directory in ManagerDir(self._supervisor.directory).list_cluster_dirs():
+        for directory in ManagerDir(self._group.directory).list_cluster_dirs():
             node_dir, name = NodeDirectory(directory.root), directory.load().name
             if directory.find_process("supervisor") is None:
                 raise ControlError(f"start the API's cluster {name} first, with an instance, so that its data can move")

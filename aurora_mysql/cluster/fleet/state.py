@@ -7,20 +7,21 @@ import json
 import logging
 import math
 import time
-from typing import Any
+from typing import TYPE_CHECKING
 
 import aurora_mysql
 from aurora_mysql.cluster.fleet import election, etcd, quarantine
 from aurora_mysql.cluster.fleet.election import ElectionView, Writer
 from aurora_mysql.cluster.fleet.etcd_monitor import EtcdMonitor
 from aurora_mysql.cluster.fleet.peers import Peer
+from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, Report
-from aurora_mysql.cluster.fleet.sidecars import ETCD, GATEWAY, STORAGE, Sidecar, build_command
 from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError, TermStore
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import Roster
+from aurora_mysql.storage.io.ballast import has_free_space
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.quorum.membership import layout_from_json
 from aurora_mysql.storage.remote.locator import get_locator
@@ -28,9 +29,13 @@ from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
 
+if TYPE_CHECKING:
+    from aurora_mysql.storage.quorum.membership import LayoutDocument
+
 log = logging.getLogger(__name__)
 
 _CLAIM_FILE = "claim.json"
+_DISK_CHECK_INTERVAL_S = 1.0
 
 
 def read_claim(node_dir: NodeDirectory) -> LeaderTerm:
@@ -53,45 +58,53 @@ class FleetState:
         is_removed: this machine was removed from the cluster.
     """
 
-    def __init__(self, supervisor: InstanceGroup) -> None:
-        self._supervisor, self._directory = supervisor, supervisor.directory
+    def __init__(self, group: InstanceGroup) -> None:
+        self._group, self._directory = group, group.directory
         self.locator = get_locator(self._directory.root)
         self.node_dir = self.locator.node_dir
-        self._silence_s = supervisor.config.machine_silence_s
+        self._silence_s = group.config.machine_silence_s
         self.locator.set_heartbeat_timeout(self._silence_s)
         self.peers: dict[str, Peer] = {}
+        self._peer_certificates: dict[str, str] = {}
         self.writer: Writer | None = None
         self.is_changing_writer = False
         self.pending_roster: Roster | None = None
         self._claim_path = self.node_dir.directory / _CLAIM_FILE
         self.claim = read_claim(self.node_dir)
         self._claimed_s, self._vacant_since_s = time.monotonic(), math.inf
-        self.etcd = EtcdMonitor(
-            supervisor.config, self._directory, self.node_dir, supervisor.state.cluster_id, self.view
-        )
-        self._sidecars = {name: Sidecar(name, self._directory) for name in (STORAGE, GATEWAY)} | {
-            ETCD: self.etcd.sidecar
-        }
+        self.etcd = EtcdMonitor(group.config, self._directory, self.node_dir, group.state.cluster_id, self.view)
         self._term_store: tuple[tuple[int, int], TermStore] | None = None
-        self._copy_locations: tuple[Any, ...] = ()
-        self._logged_topics: set[str] = set()
+        self._copy_locations: tuple[LayoutDocument, ...] = ()
+        self._problems = ProblemLog(log)
         self.is_removed = False
         self._has_space = True
         self._last_check_s = self._awake_since_s = time.monotonic()
 
-    async def prepare_sidecar(self, name: str) -> None:
-        """Load the successor of the storage service or the gateway. Raises ControlError or OSError."""
-        await self._sidecars[name].prepare(build_command(name, self._directory))
+    async def watch_disk_space(self) -> None:
+        """Keep the report's `has_room` up to date, until cancelled."""
+        while True:
+            try:
+                self._has_space = await asyncio.to_thread(has_free_space, self._directory.root)
+            except OSError as error:
+                self._has_space = False
+                self._problems.report(
+                    "disk", logging.WARNING, "failed to check free space in the data directory: %s", error
+                )
+            await asyncio.sleep(_DISK_CHECK_INTERVAL_S)
 
-    async def restart_sidecar(self, name: str) -> None:
-        """Kill a sidecar. The next tick restarts it."""
-        await self._sidecars[name].kill()
-
-    def _log_once(self, topic: str, level: int, text: str, *arguments: object) -> None:
-        """Log a problem once, until `topic` is cleared."""
-        if topic not in self._logged_topics:
-            self._logged_topics.add(topic)
-            log.log(level, text, *arguments)
+    def sync_peers(self) -> None:
+        """Poll exactly the other machines of the roster."""
+        others = {
+            machine.name: machine for machine in self.node_dir.roster.machines if machine.name != self.node_dir.name
+        }
+        for name in list(self.peers):
+            if name not in others or others[name].certificate != self._peer_certificates[name]:
+                self.peers.pop(name).close()
+        for name in others.keys() - self.peers.keys():
+            self.peers[name] = Peer(
+                self.node_dir, others[name], self._directory.token(), self._on_peer_report, self._silence_s
+            )
+            self._peer_certificates[name] = others[name].certificate
 
     # -- cluster state --------------------------------------------------------------------------------------------
 
@@ -106,16 +119,16 @@ class FleetState:
         return reachable_count == others or now_s - self._awake_since_s > self._silence_s
 
     def report(self) -> Report:
-        supervisor = self._supervisor
-        members, writer = supervisor.members.values(), supervisor.writer()
-        last = supervisor.members.get(supervisor.state.last_writer)
+        group = self._group
+        members, writer = group.members.values(), group.writer()
+        last = group.members.get(group.state.last_writer)
         may_write = writer is not None or self.is_changing_writer or (last is not None and last.is_unknown)
         return Report(
             self.node_dir.roster.version,
             self.claim,
             may_write and self.claim.machine == self.node_dir.name,
-            supervisor.epoch,
-            writer.id if writer is not None and writer.epoch == supervisor.epoch else "",
+            group.epoch,
+            writer.id if writer is not None and writer.epoch == group.epoch else "",
             tuple(m.candidate() for m in members if m.available and m.is_responsive and not m.is_writer),
             tuple(m.status() for m in members),
             () if writer is None else tuple(writer.heartbeat.get("places", ())),
@@ -125,7 +138,7 @@ class FleetState:
             self._has_space,
             self.etcd.own_fault,
             tuple(m.id for m in members if m.link_target is not None),
-            0 if (worker := supervisor.choose_checkpoint_worker()) is None else worker.checkpoint_rank,
+            0 if (worker := group.choose_checkpoint_worker()) is None else worker.checkpoint_rank,
             self._list_quarantined(),
         )
 
@@ -133,14 +146,16 @@ class FleetState:
         try:
             return quarantine.list_names(quarantine.get_directory(self._directory.run))
         except OSError as error:
-            self._log_once("quarantine", logging.WARNING, "failed to list the statements in quarantine: %s", error)
+            self._problems.report(
+                "quarantine", logging.WARNING, "failed to list the statements in quarantine: %s", error
+            )
             return ()
 
     def _copy_quarantined(self, report: Report) -> None:
         try:
             quarantine.add_names(quarantine.get_directory(self._directory.run), report.quarantined)
         except OSError as error:
-            self._log_once("quarantine", logging.WARNING, "failed to put a statement in quarantine: %s", error)
+            self._problems.report("quarantine", logging.WARNING, "failed to put a statement in quarantine: %s", error)
 
     def view(self) -> ElectionView:
         roster = self.node_dir.roster
@@ -167,14 +182,14 @@ class FleetState:
         for report in view.reports.values():
             self.record_claim(report.claim)
             self._copy_quarantined(report)
-            self._supervisor.epoch = max(self._supervisor.epoch, report.epoch)
+            self._group.epoch = max(self._group.epoch, report.epoch)
         before, self.writer = self.writer, election.current_writer(view, self.writer)
         if self.writer != before:
-            self._supervisor.wake()
+            self._group.wake()
         if self.writer is not None and self.writer.machine != view.own and self.writer.machine in view.reports:
             self._save_location_hints(view.reports[self.writer.machine].places)
 
-    def _save_location_hints(self, locations: tuple[Any, ...]) -> None:
+    def _save_location_hints(self, locations: tuple[LayoutDocument, ...]) -> None:
         """Save location hints, so that this machine can find the copies after they have moved."""
         if locations and locations != self._copy_locations:
             self._copy_locations = locations
@@ -207,21 +222,21 @@ class FleetState:
         requested = LeaderTerm(self.claim.term + 1, self.node_dir.name)
         try:
             granted = await asyncio.to_thread(self.term_store().claim, requested)
-            self._logged_topics.discard("etcd")
+            self._problems.clear("etcd")
         except EtcdUnavailableError as error:
-            self._log_once("etcd", logging.WARNING, "the writer can't move to another machine now: %s", error)
+            self._problems.report("etcd", logging.WARNING, "the writer can't move to another machine now: %s", error)
             granted = self.claim
         self.record_claim(granted)
         self.is_changing_writer = self.claim.machine == self.node_dir.name
         return self.is_changing_writer
 
     def term_store(self) -> TermStore:
-        roster, supervisor = self.node_dir.roster, self._supervisor
+        roster, group = self.node_dir.roster, self._group
         which = roster.version[0], roster.moves
         if self._term_store is None or self._term_store[0] != which:
             self._term_store = (
                 which,
-                etcd.open_term_store(supervisor.config, self.node_dir, supervisor.state.cluster_id),
+                etcd.open_term_store(group.config, self.node_dir, group.state.cluster_id),
             )
         return self._term_store[1]
 
@@ -244,5 +259,5 @@ class FleetState:
             for name, peer in self.peers.items()
             if peer.last_report
         }
-        ids[self.node_dir.name] = list(self._supervisor.members)
+        ids[self.node_dir.name] = list(self._group.members)
         return {one: machine.region for machine in self.node_dir.roster.machines for one in ids.get(machine.name, ())}

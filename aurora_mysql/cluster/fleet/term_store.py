@@ -8,8 +8,8 @@ import http.client
 import json
 import ssl
 import time
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import TypedDict
 
 from aurora_mysql.cluster.fleet.reports import LeaderTerm
 from aurora_mysql.cluster.state.etcd_urls import EtcdEndpoint
@@ -26,6 +26,18 @@ _TIMEOUT_MEMORY_S = 60.0
 _TERM_DIGITS = 20
 
 
+class _Range(TypedDict, total=False):
+    kvs: list[dict[str, str]]
+
+
+class _Answer(TypedDict, total=False):
+    """The keys of etcd's answers that are used here. etcd omits those that are false or empty."""
+
+    token: str
+    succeeded: bool
+    responses: list[dict[str, _Range]]
+
+
 class EtcdUnavailableError(AuroraError):
     """etcd did not respond. The term may have been granted anyway; the next attempt finds out."""
 
@@ -35,14 +47,14 @@ class _RejectedError(ValueError):
 
 
 class EtcdClient:
-    """A blocking client of one server's JSON gateway. Methods raise NoAgreementError."""
+    """A blocking client of one server's JSON gateway. Methods raise EtcdUnavailableError."""
 
     def __init__(self, endpoint: EtcdEndpoint, tls: ssl.SSLContext, max_timeout_s: float) -> None:
         self._endpoint, self._tls, self._max_timeout_s = endpoint, tls, max_timeout_s
         self._token = ""
         self._raised_timeout_s, self._raised_until_s = _MIN_TIMEOUT_S, 0.0
 
-    def post(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    def post(self, path: str, body: Mapping[str, object]) -> _Answer:
         """Send one request, after logging in if the endpoint has a user."""
         timeout_s = self._raised_timeout_s if time.monotonic() < self._raised_until_s else _MIN_TIMEOUT_S
         began_s = time.monotonic()
@@ -60,7 +72,7 @@ class EtcdClient:
         self._raised_timeout_s = min(max(timeout_s, _MIN_TIMEOUT_S), self._max_timeout_s)
         self._raised_until_s = time.monotonic() + _TIMEOUT_MEMORY_S
 
-    def _post_as_user(self, path: str, body: dict[str, Any], timeout_s: float) -> dict[str, Any]:
+    def _post_as_user(self, path: str, body: Mapping[str, object], timeout_s: float) -> _Answer:
         if self._token:
             # Tokens expire. Any other reason for a rejection is raised by the second try.
             with contextlib.suppress(_RejectedError):
@@ -78,7 +90,7 @@ class EtcdClient:
                 return ""
             raise
 
-    def _exchange(self, path: str, body: dict[str, Any], timeout_s: float, token: str) -> dict[str, Any]:
+    def _exchange(self, path: str, body: Mapping[str, object], timeout_s: float, token: str) -> _Answer:
         host, port, connect_s = self._endpoint.host, self._endpoint.port, min(timeout_s, _MAX_CONNECT_S)
         connection = (
             http.client.HTTPSConnection(host, port, timeout=connect_s, context=self._tls)
@@ -93,7 +105,7 @@ class EtcdClient:
             text = response.read()
         if response.status != http.HTTPStatus.OK:
             raise _RejectedError(_explain_rejection(text))
-        answer = json.loads(text)
+        answer: _Answer = json.loads(text)
         if not isinstance(answer, dict):
             raise ValueError("the answer is not from etcd")
         return answer
@@ -115,7 +127,7 @@ class TermStore:
     def claim(self, requested: LeaderTerm) -> LeaderTerm:
         """Claim a term and return the newest one, which differs if this or a later term was already granted.
 
-        Raises NoAgreementError.
+        Raises EtcdUnavailableError.
         """
         term = f"{requested.term:0{_TERM_DIGITS}d}"
         put = {"request_put": {"key": self._key, "value": _encode_base64(f"{term} {requested.machine}")}}
@@ -133,7 +145,7 @@ class TermStore:
         raise EtcdUnavailableError("the key in etcd changed during the transaction")
 
     def check_writable(self) -> None:
-        """Raise NoAgreementError unless a claim could be made now at one of the endpoints.
+        """Raise EtcdUnavailableError unless a claim could be made now at one of the endpoints.
 
         The probe is a write whose condition never holds. It passes through Raft, the quota and the permissions like a
         claim, but adds no revision, so regular probes don't fill an etcd that is never compacted.
@@ -151,10 +163,10 @@ class TermStore:
         raise EtcdUnavailableError("; ".join(sorted(errors)))
 
     def check_readable(self) -> None:
-        """Raise NoAgreementError unless the current endpoint serves a linearizable read, which needs a quorum."""
+        """Raise EtcdUnavailableError unless the current endpoint serves a linearizable read, which needs a quorum."""
         self._post("kv/range", {"key": self._key})
 
-    def _post(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    def _post(self, path: str, body: Mapping[str, object]) -> _Answer:
         client = self._clients[0]
         try:
             return client.post(path, body)

@@ -8,15 +8,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import NotRequired, TypedDict
 
 import zstandard
 
+from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest
 from aurora_mysql.network.addresses import resolve_async
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
-from aurora_mysql.network.roster import Machine
+from aurora_mysql.network.roster import Machine, RosterDocument
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
 
 StreamPair = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -29,15 +30,48 @@ _CHUNK_BYTES, _SMALL_BYTES = 256 << 10, 16 << 10
 BATCH_DELAY_S = 0.008
 
 
+class TunnelHeader(TypedDict, total=False):
+    """The first line of a tunnel. Gateways pass on the keys that they don't know.
+
+    Attributes:
+        to: the target: "supervisor", "manager", "writer", "reader", "redo" or "join".
+        packed: the redo is compressed.
+        client, own, port: the client's address, whether it is on the gateway's machine, and the port that it dialled.
+        listener: the address of the custom endpoint, if the client has dialled one.
+        token, machine: only in a link from a local process: the cluster's token, and the machine to reach.
+        request: only with "join".
+    """
+
+    versions: Sequence[int]
+    to: str
+    instance: str
+    packed: bool
+    protocol: str
+    client: str
+    own: bool
+    port: int | None
+    listener: tuple[str, int]
+    token: str
+    machine: str
+    request: JoinRequest
+
+
+class Refusal(TypedDict):
+    """A gateway's reason for rejecting a tunnel. A machine that is not a member also gets the roster."""
+
+    refused: str
+    roster: NotRequired[RosterDocument]
+
+
 class RefusedError(OSError):
     """The gateway rejected the tunnel. `answer` is its complete response."""
 
-    def __init__(self, answer: dict[str, Any]) -> None:
+    def __init__(self, answer: Refusal) -> None:
         super().__init__(answer["refused"])
         self.answer = answer
 
 
-def encode_line(document: dict[str, Any]) -> bytes:
+def encode_line(document: Mapping[str, object]) -> bytes:
     return json.dumps(document).encode() + b"\n"
 
 
@@ -46,9 +80,14 @@ def peer_fingerprint(writer: asyncio.StreamWriter) -> str:
 
 
 async def open_tunnel(
-    node_dir: NodeDirectory, machine: Machine, to: str, *, timeout_s: float = _OPEN_TIMEOUT_S, **options: Any
+    node_dir: NodeDirectory,
+    machine: Machine,
+    to: str,
+    *,
+    timeout_s: float = _OPEN_TIMEOUT_S,
+    header: TunnelHeader | None = None,
 ) -> StreamPair:
-    """Open a tunnel to the service `to` on `machine`. Raises OSError."""
+    """Open a tunnel to the service `to` on `machine`, with the further keys of `header`. Raises OSError."""
     writer = None
     try:
         async with asyncio.timeout(timeout_s):
@@ -59,7 +98,7 @@ async def open_tunnel(
             if peer_fingerprint(writer) != machine.certificate:
                 raise ConnectionError(f"the server at {machine.address} is not {machine.name}")
             node_dir.pinned.remember(writer.get_extra_info("ssl_object").getpeercert(True))
-            writer.write(encode_line({"versions": PROTOCOL_VERSIONS, "to": to, **options}))
+            writer.write(encode_line({"versions": PROTOCOL_VERSIONS, "to": to, **(header or {})}))
             line = await reader.readline()
         if not line.endswith(b"\n"):
             raise ConnectionError(f"{machine.name} closed the connection")

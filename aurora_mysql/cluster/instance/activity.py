@@ -8,18 +8,16 @@ from collections.abc import Iterator
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.cluster.state.auto_pause import LEND_LISTENERS, REPORT_ACTIVITY, Activity
-
-REQUESTS = (REPORT_ACTIVITY, LEND_LISTENERS)
+from aurora_mysql.cluster.state.auto_pause import Activity
 
 
-async def report(instance: InstanceContext, term: WriterTerm | None, op: str) -> Activity:
-    """Answer one of :data:`REQUESTS`. Raises ControlError."""
+async def report(instance: InstanceContext, term: WriterTerm | None, *, should_lend: bool) -> Activity:
+    """Return the instance's activity. With `should_lend`, also lend the listeners. Raises ControlError."""
     server = instance.server
     reasons = [] if term is None else list(_list_writer_reasons(instance, term))
     if term is not None and await asyncio.to_thread(instance.checkpoints.origin.find_store) is not None:
         reasons.append("data is still being copied from the cluster's source")
-    if op == LEND_LISTENERS:
+    if should_lend:
         try:
             server.listeners.lend()
         except OSError as error:

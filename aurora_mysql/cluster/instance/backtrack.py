@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from typing import Any
 
-from aurora_mysql.backup.backtrack import Backtrack, BacktrackState
+from aurora_mysql.backup.backtrack import Backtrack, BacktrackDocument, BacktrackProgress, BacktrackState
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.backup.times import format_instant, parse_instant
 from aurora_mysql.catalog.accounts import User
@@ -85,12 +84,12 @@ class BacktrackRunner:
             log.exception("the backtrack failed")
             raise
 
-    def state(self) -> dict[str, Any] | None:
+    def state(self) -> BacktrackProgress | None:
         """Return the state of this process's current or last backtrack, or None if there was none."""
         requests = {} if self._request is None else {self._request[0]: self._request[1].to_dict()}
         return None if self._state is None else {**self._state.to_dict(), "requests": requests}
 
-    async def call(self, ctx: SessionContext, to: str) -> dict[str, Any]:
+    async def call(self, ctx: SessionContext, to: str) -> BacktrackDocument:
         """Run a backtrack for a SQL session and return its final state.
 
         Raises:

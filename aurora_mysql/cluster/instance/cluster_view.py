@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import logging
 import os
 import signal
@@ -10,17 +9,18 @@ import socket
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 
+from aurora_mysql.backup.backtrack import BacktrackDocument
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
 from aurora_mysql.cluster.instance.role import WriterRole
+from aurora_mysql.cluster.process.status_document import CopyDocument, VolumeDocument
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.cluster_view import RegionalStatus, ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
-from aurora_mysql.storage.quorum.layout import VolumeStatus
+from aurora_mysql.storage.quorum.layout import CopyStatus, VolumeStatus
 from replicas import topology
 
 log = logging.getLogger(__name__)
@@ -89,7 +89,7 @@ class InstanceView:
             for row in rows
         ]
 
-    def status_counters(self) -> Mapping[str, Any]:
+    def status_counters(self) -> Mapping[str, int | float]:
         lag, volume = self._instance.lag.summary(), self._role.volume
         usage = None if volume is None else volume.usage
         return {
@@ -105,10 +105,10 @@ class InstanceView:
     def reset_status(self) -> None:
         self._instance.lag.clear_samples()
 
-    async def backtrack(self, ctx: SessionContext, to: str) -> Mapping[str, Any]:
+    async def backtrack(self, ctx: SessionContext, to: str) -> BacktrackDocument:
         return await self._backtracks.call(ctx, to)
 
-    def volume_status(self, patience_s: float = 0.0) -> Mapping[str, Any] | None:
+    def volume_status(self, patience_s: float = 0.0) -> VolumeDocument | None:
         volume = self._role.volume
         scrubber = self._role.chunk_scrubber
         chunks = ChunkScrubStatus() if scrubber is None else scrubber.status()
@@ -161,16 +161,49 @@ class InstanceView:
         self._instance.disk_faults.add([copy.path for copy in chosen], percent, seconds, delay_ms=delay_ms)
 
 
-def volume_document(status: VolumeStatus, chunks: ChunkScrubStatus) -> dict[str, Any]:
+def volume_document(status: VolumeStatus, chunks: ChunkScrubStatus) -> VolumeDocument:
     """Return the `volume` object of `aurora-mysql status`."""
-    copies = [{**dataclasses.asdict(copy), "path": str(copy.path)} for copy in status.copies]
+    usage, scrub = status.usage, status.scrub
     return {
         "vdl": status.vdl,
         "epoch": status.epoch,
         "size_bytes": status.size_bytes,
-        "usage": dataclasses.asdict(status.usage),
-        "copies": copies,
-        "scrub": dataclasses.asdict(status.scrub),
-        "chunk_scrub": dataclasses.asdict(chunks),
+        "usage": {
+            "used_bytes": usage.used_bytes,
+            "data_bytes": usage.data_bytes,
+            "left_bytes": usage.left_bytes,
+            "max_bytes": usage.max_bytes,
+            "groups": usage.groups,
+            "group_bytes": usage.group_bytes,
+        },
+        "copies": [_describe_copy(copy) for copy in status.copies],
+        "scrub": {
+            "rounds": scrub.rounds,
+            "damaged": scrub.damaged,
+            "copy": scrub.copy,
+            "checked_bytes": scrub.checked_bytes,
+        },
+        "chunk_scrub": {
+            "rounds": chunks.rounds,
+            "checked_bytes": chunks.checked_bytes,
+            "repaired": chunks.repaired,
+            "lost": chunks.lost,
+        },
         "membership": {"number": status.membership, "change": status.change},
+    }
+
+
+def _describe_copy(copy: CopyStatus) -> CopyDocument:
+    return {
+        "id": copy.id,
+        "az": copy.az,
+        "path": str(copy.path),
+        "scl": copy.scl,
+        "state": copy.state,
+        "bytes": copy.bytes,
+        "filled_percent": copy.filled_percent,
+        "latency_ms": copy.latency_ms,
+        "free_bytes": copy.free_bytes,
+        "tail": copy.tail,
+        "machine": copy.machine,
     }

@@ -8,7 +8,7 @@ import os
 import time
 from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import NoReturn
+from typing import Literal, NoReturn
 
 from aurora_mysql.backup.archived_redo import read_with_archive
 from aurora_mysql.backup.lineage import is_foreign_checkpoint
@@ -17,9 +17,15 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.stall_detector import StallDetector
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.identity import IDENTITY, Identity
-from aurora_mysql.cluster.state.managed_overrides import BACKUP, RESOURCES, apply_backup_windows, apply_resources
-from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
+from aurora_mysql.cluster.state.identity import IDENTITY, Identity, IdentitySettings
+from aurora_mysql.cluster.state.managed_overrides import (
+    BACKUP,
+    RESOURCES,
+    BackupWindows,
+    apply_backup_windows,
+    apply_resources,
+)
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.cluster.state.running_formats import is_upgraded
 from aurora_mysql.encryption.redo_cipher import redo_cipher
 from aurora_mysql.encryption.root_key import RootKey
@@ -42,6 +48,7 @@ from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.redaction import redact
 from replicas.checked_file import DamagedBlock
+from replicas.checkpointer import Checkpointer
 from replicas.lag import LagMeter
 from replicas.rebuild import RebuildCheck
 from replicas.receiver import Receiver
@@ -52,6 +59,8 @@ log = logging.getLogger(__name__)
 
 EXIT_FENCED = 3
 EXIT_FAILED = 4
+
+Phase = Literal["starting", "available", "promoting", "stopping"]
 
 
 class CpuMeter:
@@ -72,7 +81,7 @@ class CpuMeter:
 
 
 class InstanceContext:
-    """The part of `Instance` that doesn't depend on its role.
+    """The identity of an instance, and the components that don't depend on its role. Those are None until they start.
 
     Raises (constructor):
         ConfigError: the cluster has no such instance. KeyUnavailableError: `root` is missing.
@@ -103,6 +112,7 @@ class InstanceContext:
         self.disk_faults = FaultInjector()
         self.receiver: Receiver | None = None
         self.warm_up: WarmUp | None = None
+        self.checkpointer: Checkpointer | None = None
         self.replication: Replication | None = None
         self.query_logs: QueryLogs | None = None
         self.cipher = redo_cipher(root, self.state.cluster_id)
@@ -117,11 +127,12 @@ class InstanceContext:
             is_upgraded=partial(is_upgraded, directory),
         )
         self.managed.watch(BACKUP, self._set_backup_windows)
-        self._status = "starting"
+        #: The step of the lifecycle. Unlike :attr:`status`, it doesn't depend on whether clients are accepted.
+        self.phase: Phase = "starting"
         #: False until this instance has every commit that an earlier process may have served, and while it is cold.
         self.accepts_clients = False
-        self._engine: Engine | None = None
-        self._server: SqlServer | None = None
+        self.started_engine: Engine | None = None
+        self.started_server: SqlServer | None = None
         self.stall_detector = StallDetector(confidential=root is not None)
 
     @property
@@ -131,61 +142,42 @@ class InstanceContext:
 
     @property
     def is_writer(self) -> bool:
-        return self._engine is not None and self._engine.is_writer
+        return self.started_engine is not None and self.started_engine.is_writer
 
     @property
-    def status(self) -> str:
-        """One of "starting", "available", "promoting" and "stopping"."""
-        return "starting" if self._status == "available" and not self.accepts_clients else self._status
-
-    @property
-    def started_engine(self) -> Engine | None:
-        """The engine, or None before it is open."""
-        return self._engine
+    def status(self) -> Phase:
+        """The state that users see. An instance counts as starting while it accepts no clients."""
+        return "starting" if self.phase == "available" and not self.accepts_clients else self.phase
 
     @property
     def services(self) -> InstanceServices | None:
         """The SQL layer's shared state and counters, or None during startup."""
-        return None if self._server is None else self._server.services
+        return None if self.started_server is None else self.started_server.services
 
     @property
     def engine(self) -> Engine:
-        if self._engine is None:
+        if self.started_engine is None:
             raise ControlError(f"{self.spec.id} is starting")
-        return self._engine
+        return self.started_engine
 
     @property
     def server(self) -> SqlServer:
-        if self._server is None:
+        if self.started_server is None:
             raise ControlError(f"{self.spec.id} is starting")
-        return self._server
-
-    def report_caches(self) -> dict[str, object]:
-        """Return the part of the instance's status that describes its memory and its row store."""
-        if self._engine is None or self.warm_up is None:
-            return {"warm_percent": 0.0, "is_warm": False}
-        warming = self._engine.row_store.warming
-        return {
-            "memory": self._engine.options.list_memory_shares(),
-            "warm_percent": warming.percent,
-            "is_warm": warming.is_warm and not self._engine.column_store.file.should_hydrate,
-            "row_store": warming.activity.value,
-            "has_tables": warming.has_tables,
-            "is_overdue": self.warm_up.is_overdue,
-        }
+        return self.started_server
 
     async def data_bytes(self) -> int:
         """Return the bytes in use in this instance's database file."""
         engine = self.engine
         return await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.used_bytes)
 
-    def _set_identity(self, settings: Settings) -> None:
+    def _set_identity(self, settings: IdentitySettings | None) -> None:
         if (identity := Identity.from_settings(settings)) is not None:
             self.config, self._configured = map(identity.update_config, (self.config, self._configured))
             self.spec, self.instance_names = identity.update_spec(self.spec), identity.instance_names
             identity.update_state(self.state)
 
-    def _set_backup_windows(self, settings: Settings) -> None:
+    def _set_backup_windows(self, settings: BackupWindows | None) -> None:
         config = self.config = apply_backup_windows(self._configured, settings)
         window_s = max(config.backup_retention_s, config.backtrack_window_s)
         self.checkpoints.retention = Retention(window_s)
@@ -199,36 +191,36 @@ class InstanceContext:
         needed_lsn = None if self.replication is None else self.replication.binlog.needed_lsn
         return None if needed_lsn is None else max(needed_lsn, await asyncio.to_thread(self._log_floor))
 
-    def _read_redo(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def read_redo(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
         """Yield the durable records in the range from the volume or the archive, up to the first that is missing."""
         reader = self.volume_reader
         return read_with_archive(reader.read, reader.first_lsn, self.checkpoints.archive, from_lsn, to_lsn)
 
-    def _verify_repair(self, block: DamagedBlock) -> None:
+    def verify_repair(self, block: DamagedBlock) -> None:
         """Raise StorageError unless a checkpoint and the redo can replace the damaged file. This blocks."""
         vdl = max(self.volume_reader.last_known_vdl(), self.engine.visible_lsn)
-        RebuildCheck(self.checkpoints, lambda lsn: self._read_redo(lsn, vdl), vdl).verify_repair(block)
+        RebuildCheck(self.checkpoints, lambda lsn: self.read_redo(lsn, vdl), vdl).verify_repair(block)
 
-    def _on_engine_failure(self, error: Exception) -> None:
+    def on_engine_failure(self, error: Exception) -> None:
         """Exit because the engine has failed. If its file may be at fault, the next start tries to rebuild it."""
         log.error("the engine failed: %s", error)
         if not is_resource_shortage(error):
             reason = str(error) if self.root is None else str(redact(error))
             failed = error.lsns if isinstance(error, UnappliableError) else range(0)
             mark_unusable(self.directory.instance(self.spec.id), reason, failed, is_fallback=True)
-        self._exit_now(EXIT_FAILED)
+        self.exit_now(EXIT_FAILED)
 
-    def _on_redo_lost(self, reason: str) -> None:
+    def on_redo_lost(self, reason: str) -> None:
         """Exit because the redo that this instance needs is gone. The next start rebuilds from a checkpoint."""
         mark_unusable(self.directory.instance(self.spec.id), reason)
-        self._exit_now(EXIT_FAILED)
+        self.exit_now(EXIT_FAILED)
 
     def on_fenced(self, reason: str) -> None:
         """Exit because a newer writer has fenced the volume."""
         log.warning("a newer writer has taken over: %s", reason)
-        self._exit_now(EXIT_FENCED)
+        self.exit_now(EXIT_FENCED)
 
-    def _exit_now(self, code: int) -> NoReturn:
+    def exit_now(self, code: int) -> NoReturn:
         """Exit immediately, so that all sockets close and nothing more is acknowledged."""
         logging.shutdown()
         os._exit(code)

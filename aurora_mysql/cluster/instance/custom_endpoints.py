@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Any
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
-from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, is_member
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, CustomEndpoint, is_member
 from aurora_mysql.util.addresses import format_endpoint
 
 log = logging.getLogger(__name__)
@@ -18,7 +16,7 @@ log = logging.getLogger(__name__)
 class CustomListeners:
     def __init__(self, instance: InstanceContext) -> None:
         self._instance = instance
-        self._endpoints: list[dict[str, Any]] = []
+        self._endpoints: list[CustomEndpoint] = []
         self._listening: set[tuple[str, int]] = set()
         self._lock = asyncio.Lock()
 
@@ -26,7 +24,7 @@ class CustomListeners:
         """Read the endpoints. Call this once the process is registered, so that it misses no later change."""
         self._instance.managed.watch(ENDPOINTS, self._set_endpoints)
 
-    def _set_endpoints(self, settings: Settings) -> None:
+    def _set_endpoints(self, settings: dict[str, CustomEndpoint] | None) -> None:
         self._endpoints = list((settings or {}).values())
 
     async def update(self, postgresql: PostgresqlEndpoint | None) -> None:

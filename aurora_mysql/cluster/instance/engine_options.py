@@ -14,18 +14,4 @@ def build_engine_options(config: ClusterConfig, root: RootKey | None) -> EngineO
     unapplied_rows = EngineOptions().dirty_rows_limit
     if config.memory_bytes:
         unapplied_rows = min(unapplied_rows, config.memory_bytes // _UNAPPLIED_DIVISOR // _UNAPPLIED_ROW_BYTES)
-    return EngineOptions(
-        duckdb_threads=config.duckdb_threads,
-        memory_limit_bytes=config.memory_limit_bytes,
-        row_store_bytes=config.row_store_bytes,
-        cache_file_bytes=config.cache_file_bytes,
-        disk_cache_bytes=config.disk_cache_bytes,
-        plan_cache_bytes=config.plan_cache_bytes,
-        uncommitted_rows_bytes=config.uncommitted_rows_bytes,
-        dirty_rows_limit=unapplied_rows,
-        core_threads=config.core_threads,
-        query_threads=config.query_threads,
-        long_queries=config.long_queries,
-        commit_timeout_s=config.commit_timeout_s,
-        root_key=root,
-    )
+    return EngineOptions(**config.select_for(EngineOptions), dirty_rows_limit=unapplied_rows, root_key=root)

@@ -13,11 +13,11 @@ import asyncio
 import logging
 import shutil
 import time
-from typing import Any
 
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
+from aurora_mysql.cluster.process.status_document import DiskStatus
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.checkpoints.retention import MIN_CHECKPOINTS
@@ -47,7 +47,7 @@ class DiskSpaceReclaimer:
     def stop(self) -> None:
         self._task.cancel()
 
-    def document(self) -> dict[str, Any]:
+    def document(self) -> DiskStatus:
         """Return the `disk` object of the volume's status."""
         shortened_at = format_instant(self._shortened_us) if self._shortened_us else None
         return {"is_full": not self._term.volume.has_free_space, "windows_shortened_at": shortened_at}

@@ -13,7 +13,6 @@ import gc
 import math
 import sys
 import time
-from typing import Any
 
 #: Thresholds for `gc.set_threshold` (the first defaults to 700). Each commit leaves about a dozen objects alive until
 #: it is applied, seconds later. The third value is huge because :meth:`GarbageCollector.tick` runs full collections.
@@ -93,7 +92,7 @@ class GarbageCollector:
         self._alive, self._frozen_estimate = gc.get_freeze_count(), 0
         self._blocks = sys.getallocatedblocks()
 
-    def _on_collection(self, phase: str, _: dict[str, Any]) -> None:
+    def _on_collection(self, phase: str, _: dict[str, int]) -> None:
         now_s = time.perf_counter()
         if phase == "start":
             self._began_s = now_s

@@ -7,9 +7,9 @@ import json
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import aclosing
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.cluster.process.instance_rpc import SqlResult, SqlValue
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
@@ -31,7 +31,7 @@ async def run_internal_sql(
     database: str = "",
     account: Sequence[str] = (),
     variables: Mapping[str, Value] | None = None,
-) -> dict[str, Any]:
+) -> SqlResult:
     """Return `columns` (names), `rows`, `affected`, and `truncated` if rows were left out. Raises ControlError.
 
     The session is not in the process list, and its statement is neither logged nor counted in the digests, so that
@@ -47,7 +47,7 @@ async def run_internal_sql(
     ctx.set_variables(variables or {})
     timer = asyncio.get_running_loop().call_later(_TIMEOUT_S, lambda: ctx.interrupt(whole_connection=True))
     try:
-        answer: dict[str, Any] = {"columns": [], "rows": [], "affected": 0, "truncated": False}
+        answer: SqlResult = {"columns": [], "rows": [], "affected": 0, "truncated": False}
         async for result in _execute(executor, ctx, sql, params):
             if isinstance(result, Ok):
                 answer["affected"] = result.affected_rows
@@ -81,9 +81,9 @@ async def _execute(executor: Executor, ctx: SessionContext, sql: str, params: Se
         yield result
 
 
-async def _collect_rows(result: ResultSet, max_rows: int) -> tuple[list[list[Any]], bool]:
+async def _collect_rows(result: ResultSet, max_rows: int) -> tuple[list[list[SqlValue]], bool]:
     """Return the rows that fit the limits, and whether there were more."""
-    rows: list[list[Any]] = []
+    rows: list[list[SqlValue]] = []
     size_bytes = 0
     async with aclosing(_iterate_batches(result)) as batches:
         async for batch in batches:
@@ -108,7 +108,7 @@ async def _iterate_batches(result: ResultSet) -> AsyncGenerator[Sequence[Sequenc
             await close()
 
 
-def _to_json(value: Value) -> Any:
+def _to_json(value: Value) -> SqlValue:
     """Return integers and floats as numbers, and other values as MySQL's text."""
     if value is None or isinstance(value, float):
         return value

@@ -7,7 +7,6 @@ import logging
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.state.managed_overrides import LOAD, choose_load_retention_s
-from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.load_history.history_file import locate_file
 from aurora_mysql.load_history.writer import HistoryWriter
 from aurora_mysql.monitoring.load_sampler import LoadSampler
@@ -36,7 +35,7 @@ class LoadRecording:
         except NoThreadError as error:
             log.warning("the load is not sampled: %s", error)
 
-    def _apply_settings(self, settings: Settings) -> None:
+    def _apply_settings(self, settings: dict[str, float] | None) -> None:
         self._writer.retention_s = choose_load_retention_s(self._config, settings, self._instance_id)
 
     async def stop(self) -> None:

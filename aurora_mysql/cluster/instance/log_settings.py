@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.query_logs.files import LogFiles
 from aurora_mysql.query_logs.service import LogOptions
@@ -31,7 +29,7 @@ def build_log_options(instance: InstanceContext) -> LogOptions:
     )
 
 
-def build_log_variables(instance: InstanceContext) -> dict[str, Any]:
+def build_log_variables(instance: InstanceContext) -> dict[str, int | float | str | None]:
     """Return the initial values of the logs' system variables."""
     config, directory = instance.config, instance.directory.query_logs(instance.spec.id)
     return {

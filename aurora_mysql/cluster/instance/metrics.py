@@ -6,13 +6,14 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
 
 import aurora_mysql
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
 from aurora_mysql.cluster.instance.role import WriterRole
+from aurora_mysql.cluster.process.instance_report import InstanceReport
+from aurora_mysql.cluster.process.measurement import InstanceCounters
 from aurora_mysql.errors import StorageError
 from aurora_mysql.monitoring import metrics
 from aurora_mysql.monitoring.exposition import render_metrics
@@ -41,7 +42,7 @@ class InstanceMetrics:
         instance: InstanceContext,
         role: WriterRole,
         multi_node: MultiNodeState,
-        report: Callable[[], dict[str, Any]],
+        report: Callable[[], InstanceReport],
         is_supervised: Callable[[], bool],
     ) -> None:
         self._instance, self._role, self._multi_node = instance, role, multi_node
@@ -71,10 +72,10 @@ class InstanceMetrics:
     async def stop(self) -> None:
         await self._server.stop()
 
-    async def _report(self) -> dict[str, Any]:
+    async def _report(self) -> InstanceReport:
         return self._build_report()
 
-    def measure(self) -> dict[str, Any]:
+    def measure(self) -> InstanceCounters:
         """Return this instance's part of a measurement; see cluster/process/measurement.py."""
         values = flatten_families(self.families())
         connections = int(values.get("connections", 0))

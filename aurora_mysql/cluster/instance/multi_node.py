@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
+from aurora_mysql.cluster.process.instance_rpc import FleetHealth, SeedResult
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.region_promotion import staging_dir
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
@@ -27,7 +27,7 @@ class MultiNodeState:
         self._instance = instance
         self._writer_link: SocketLink | None = None
         self.regions: dict[str, str] = {}
-        self.health: dict[str, Any] | None = None
+        self.health: FleetHealth | None = None
         self.read_port = 0
 
     async def assign(self, regions: dict[str, str], writer_machine: str, term: WriterTerm | None) -> None:
@@ -47,12 +47,8 @@ class MultiNodeState:
         elif self._instance.receiver is not None and self._instance.receiver.connected:
             self._instance.lag.set_offset(0)
 
-    async def seed_volume(self) -> dict[str, int]:
-        """Stop replicating, and publish the local data as the first checkpoint of a new volume (region_promotion.py).
-
-        Return the last commit's LSN and time, when this instance was last caught up, and a lower bound on missed
-        records.
-        """
+    async def seed_volume(self) -> SeedResult:
+        """Stop replicating, and publish the local data as the first checkpoint of a new volume."""
         instance = self._instance
         if instance.receiver is None or not instance.engine.column_store.file.is_complete:
             raise ControlError(f"{instance.spec.id} does not have all of its data yet")

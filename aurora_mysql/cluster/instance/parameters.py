@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.group_parameters import ParameterSettings, ParameterValue
 from aurora_mysql.query_logs.service import QueryLogs
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED, TlsPolicy
@@ -29,10 +28,10 @@ class GroupParameters:
 
     def __init__(self, server: SqlServer, query_logs: QueryLogs, instance_id: str) -> None:
         self._server, self._query_logs, self._instance_id = server, query_logs, instance_id
-        self._applied: dict[str, Any] | None = None
+        self._applied: dict[str, ParameterValue] | None = None
         self.pending: list[str] = []
 
-    def apply(self, settings: Settings) -> None:
+    def apply(self, settings: ParameterSettings | None) -> None:
         settings = settings or {}
         entry = settings.get("instances", {}).get(self._instance_id) or settings.get("cluster", {})
         wanted = entry.get("values", {})

@@ -13,6 +13,7 @@ from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from aurora_mysql.storage.quorum.membership import Membership
 from aurora_mysql.storage.remote.locator import Locator
+from aurora_mysql.storage.remote.methods import StorageRpc
 from aurora_mysql.storage.remote.wire import call_remote
 from aurora_mysql.storage.volume.volume import Volume
 
@@ -86,6 +87,8 @@ class Placement:
         for machine in roster.machines:
             member_ids = sorted(membership.ids())
             try:
-                call_remote(self._locator.link(machine.name), "discard", roster.moves, member_ids, membership.next_id)
+                call_remote(
+                    self._locator.link(machine.name), StorageRpc.discard(roster.moves, member_ids, membership.next_id)
+                )
             except OSError as error:
                 log.info("failed to delete moved data on %s; the next writer will retry: %s", machine.name, error)

@@ -11,9 +11,6 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.sql.executor.executor import Executor
 
-#: The control request with which an instance passes a client's cancel key to the other instances.
-CANCEL_REQUEST = "cancel_postgresql"
-
 
 class PostgresqlEndpoint(Protocol):
     def create_protocol(self, proxied: ProxiedClient | None = None) -> asyncio.Protocol: ...

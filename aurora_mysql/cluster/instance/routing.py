@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import fields
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.cluster.instance.commit_mark import CommitMark
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.instance.proxied_clients import listen_for_proxied
+from aurora_mysql.cluster.process.instance_rpc import PeerAddress, WriterAddress
 from aurora_mysql.cluster.state.config import connect_address
 from aurora_mysql.cluster.state.identity import IDENTITY
 from aurora_mysql.redo.stream import RedoStreamServer
@@ -64,10 +63,12 @@ class InstanceRouting:
             if side is not None:
                 await side.stop()
 
-    def set_peers(self, peers: Sequence[Mapping[str, Any]]) -> None:
+    def set_peers(self, peers: Sequence[PeerAddress]) -> None:
         """Apply the `peers` of the supervisor's assignment."""
         others = [one for one in peers if one["id"] != self._instance.spec.id]
-        self.peers = [Peer(*(one[field.name] for field in fields(Peer))) for one in others]
+        self.peers = [
+            Peer(one["id"], one["port"], one["machine"], one["is_writer"], one["has_tables"]) for one in others
+        ]
         if self._instance.warm_up is not None:
             self._instance.warm_up.peers = self.peers
 
@@ -78,7 +79,7 @@ class InstanceRouting:
         serving = {peer.id for peer in self.peers}
         return {name: one.read_port for name, one in stream.followers.items() if one.read_port and name in serving}
 
-    def set_writer(self, writer: dict[str, Any] | None) -> None:
+    def set_writer(self, writer: WriterAddress | None) -> None:
         """Apply the `writer` of the supervisor's assignment. A supervisor of an older release sends no link port."""
         target = None
         if writer is not None and writer.get("link_port") and writer["id"] != self._instance.spec.id:

@@ -8,7 +8,6 @@ import logging
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.backup.continuous import BackupOptions, ContinuousBackup
 from aurora_mysql.backup.origin_copy import OriginCopier
@@ -19,6 +18,8 @@ from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.placement import Placement
+from aurora_mysql.cluster.process.instance_report import WriterReport
+from aurora_mysql.cluster.process.instance_rpc import CopyResult, ReplacementResult
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.memory_shares import size_recent_redo
 from aurora_mysql.cluster.state.recovery_file import RecoveryUploader
@@ -222,10 +223,10 @@ class WriterTerm:
                 _PLACEMENT_RETRY_S if not has_stepped else _PLACEMENT_IDLE_S if is_placed else _PLACEMENT_STEP_S
             )
 
-    def report(self) -> dict[str, Any]:
+    def report(self) -> WriterReport:
         """Return the writer's heartbeat fields. The supervisor needs most only in a multi-machine cluster."""
         replication, services = self._instance.replication, self._instance.services
-        fields: dict[str, Any] = {
+        fields: WriterReport = {
             "replication_error": None if replication is None else replication.replica.describe_error(),
             "modes": () if services is None else services.active_modes,
         }
@@ -329,13 +330,13 @@ class WriterTerm:
         newest_lsn = await asyncio.to_thread(self._instance.checkpoints.newest_lsn)
         await asyncio.to_thread(self.volume.measure, data_bytes, newest_lsn)
 
-    async def replace_copy(self, leaving: int, path: Path, az: str | None) -> dict[str, Any]:
+    async def replace_copy(self, leaving: int, path: Path, az: str | None) -> ReplacementResult:
         """Start replacing the copy `leaving` with a new one at `path`. Return the new id and the old path."""
         old = [str(copy.path) for copy in self.volume.status().copies if copy.id == leaving]
         new = await asyncio.to_thread(self.volume.replace_copy, leaving, path, az)
         return {"copy": new, "old_path": "".join(old)}
 
-    async def cancel_replacement(self) -> dict[str, Any]:
+    async def cancel_replacement(self) -> CopyResult:
         """Cancel the replacement and keep the old copy."""
         return {"copy": await asyncio.to_thread(self.volume.cancel_replacement)}
 
@@ -346,11 +347,9 @@ def _share_scrub_rate(config: ClusterConfig) -> int:
 
 
 def _volume_options(config: ClusterConfig) -> VolumeOptions:
+    values = config.select_for(VolumeOptions) | {"scrub_bytes_per_s": _share_scrub_rate(config)}
     return VolumeOptions(
-        segment_bytes=config.segment_bytes,
-        scrub_interval_s=config.scrub_interval_s,
-        scrub_bytes_per_s=_share_scrub_rate(config),
+        **values,
         slow=SlowCopyPolicy(after_s=config.slow_copy_after_s),
-        tail_copies=config.tail_copies,
         limits=VolumeLimits(config.group_bytes, config.max_volume_bytes),
     )

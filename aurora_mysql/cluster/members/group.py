@@ -1,4 +1,4 @@
-"""Keep one process per instance running on this machine. The supervisor builds on this and assigns the roles."""
+"""Keep one process per instance running on this machine. The supervisor assigns their roles."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ import asyncio
 import contextlib
 import logging
 import math
-from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from functools import partial
-from typing import Any
 
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.failover import HangDetector
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
+from aurora_mysql.cluster.process.heartbeat import HeartbeatReceiver
+from aurora_mysql.cluster.process.instance_report import Heartbeat
+from aurora_mysql.cluster.process.instance_rpc import CheckpointResult, InstanceRpc, PeerAddress
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
@@ -22,37 +23,74 @@ from aurora_mysql.errors import ConfigError
 
 log = logging.getLogger(__name__)
 
+#: The supervisor checks the instances at this interval, also while it waits for one of them.
+TICK_S = 0.05
 MAX_CHECKPOINT_TIMEOUT_S = 86_400.0
 _START_TIMEOUT_S = 60.0
+#: At a cold start, the election waits this long for all instances, so that the best one wins.
+COLD_START_WAIT_S = 3.0
 
 
-class InstanceGroup(ABC):
-    """The instances of one data directory. This is the part of `Supervisor` that the fleet uses."""
+class InstanceGroup:
+    """The instances of one data directory, and the configuration with which they start.
+
+    Args:
+        on_change: called when the role or the state of an instance has changed.
+        list_peers: returns the instances whose row stores a starting process may copy.
+        is_suspended: returns True while the cluster's key is unavailable.
+
+    Attributes:
+        epoch: the highest volume epoch that this machine knows.
+        lock: serializes changes to roles and instances. Requests take it through :meth:`exclusive`.
+        changed: set when the supervisor should reconcile without waiting for its next tick.
+        is_stopping: the cluster is shutting down, so no instance is restarted.
+        is_resuming: after a pause, the instances get the roles and the endpoints that they had before.
+        failure: why the supervisor must exit; empty while it can continue.
+    """
 
     def __init__(
-        self, config: ClusterConfig, directory: DataDir, state: ClusterState, root: RootKey | None, forks: ForkServer
+        self,
+        config: ClusterConfig,
+        directory: DataDir,
+        state: ClusterState,
+        root: RootKey | None,
+        forks: ForkServer,
+        *,
+        on_change: Callable[[], None],
+        list_peers: Callable[[], list[PeerAddress]],
+        is_suspended: Callable[[], bool],
     ) -> None:
         self.config, self.directory, self.state, self.root = config, directory, state, root
         self.members: dict[str, InstanceHandle] = {}
         self._forks = forks
+        self._on_change, self._list_peers, self._is_suspended = on_change, list_peers, is_suspended
         self.epoch = 0
+        self.lock = asyncio.Lock()
+        self.changed = asyncio.Event()
+        self.is_stopping = self.is_resuming = False
+        self.failure = ""
         self._had_writer = False
         self._first_available_s: float | None = None
-        self._changed = asyncio.Event()
-        self._lock = asyncio.Lock()
-        self._stopping = False
         self._heartbeat_port = 0
-        self._failure = ""
 
-    @property
-    @abstractmethod
-    def suspended(self) -> bool: ...
-    @abstractmethod
-    async def promote(self, member: InstanceHandle) -> None: ...
-    @abstractmethod
-    async def assign(self) -> bool: ...
-    @abstractmethod
-    def _list_peers(self) -> list[dict[str, Any]]: ...
+    async def listen_for_heartbeats(self, token: str) -> asyncio.DatagramTransport:
+        """Open the port to which the instances send their heartbeats. The caller closes the transport."""
+        transport, self._heartbeat_port = await HeartbeatReceiver.listen(token, self._on_heartbeat)
+        return transport
+
+    def release(self) -> None:
+        """Stop watching the instances, and leave them running for the next supervisor."""
+        for member in self.members.values():
+            if member.watcher is not None:
+                member.watcher.cancel()
+            if member.process is not None:
+                member.process.release()
+
+    def forget_key(self) -> None:
+        """Drop every reference to the root key. The instances must have stopped."""
+        self.root = None
+        for member in self.members.values():
+            member.forget_key()
 
     def prepare_forks(self) -> None:
         """Start the fork server, because instances are about to be restarted."""
@@ -60,15 +98,16 @@ class InstanceGroup(ABC):
 
     def wake(self) -> None:
         """Signal that the role or the state of an instance has changed."""
-        self._changed.set()
+        self.changed.set()
+        self._on_change()
 
     @contextlib.asynccontextmanager
     async def exclusive(self) -> AsyncIterator[None]:
         """Hold the lock that serializes changes to roles and instances. Raises ControlError if changes are disabled."""
-        async with self._lock:
-            if self._stopping:
+        async with self.lock:
+            if self.is_stopping:
                 raise ControlError("the cluster is stopping")
-            if self.suspended:
+            if self._is_suspended():
                 raise ControlError("the cluster is suspended: its key is unavailable")
             yield
 
@@ -92,19 +131,19 @@ class InstanceGroup(ABC):
         )
         self.members[spec.id], member.list_peers = member, self._list_peers
         member.watcher = asyncio.create_task(self._watch(member), name=f"watch-{spec.id}")
-        member.watcher.add_done_callback(partial(self._end_if_watch_failed, spec.id))
+        member.watcher.add_done_callback(partial(self.end_if_watch_failed, spec.id))
         return member
 
-    def _end_if_watch_failed(self, instance_id: str, task: asyncio.Task[None]) -> None:
+    def end_if_watch_failed(self, instance_id: str, task: asyncio.Task[None]) -> None:
         """End the supervisor if a watcher has raised: it would never restart or replace that instance again."""
         if not task.cancelled() and (error := task.exception()) is not None:
-            self._failure = f"the supervisor is exiting because it can't watch {instance_id}: {error!r}"
-            log.error("%s", self._failure, exc_info=error)
-            self._changed.set()
+            self.failure = f"the supervisor is exiting because it can't watch {instance_id}: {error!r}"
+            log.error("%s", self.failure, exc_info=error)
+            self.changed.set()
 
     async def _watch(self, member: InstanceHandle) -> None:
         """Keep one instance running."""
-        while not (member.stopping or self._stopping):
+        while not (member.stopping or self.is_stopping):
             try:
                 adopted = await member.start()
                 assert member.process is not None
@@ -128,7 +167,7 @@ class InstanceGroup(ABC):
             was_writer = member.is_writer
             wait_s = member.handle_exit()
             self.wake()
-            if not (member.stopping or self._stopping):
+            if not (member.stopping or self.is_stopping):
                 role = "the writer" if was_writer else "a reader"
                 code = await process.exit_code()
                 if member.is_stepping_down and not code:
@@ -148,10 +187,22 @@ class InstanceGroup(ABC):
                 loser.process.kill()
             if loser is member:
                 return
+        self.set_writer(member, epoch)
+
+    def set_writer(self, member: InstanceHandle, epoch: int) -> None:
+        """Record that `member` has become the writer of `epoch`."""
         member.is_writer, member.epoch, self._had_writer = True, epoch, True
         self.epoch = max(self.epoch, epoch)
 
-    def _on_heartbeat(self, heartbeat: dict[str, Any]) -> None:
+    def should_delay_election(self, available_count: int, now_s: float) -> bool:
+        """Return True if the first election should wait for more instances. The first call starts the timer."""
+        if self._had_writer:
+            return False
+        if self._first_available_s is None:
+            self._first_available_s = now_s
+        return available_count < len(self.members) and now_s - self._first_available_s < COLD_START_WAIT_S
+
+    def _on_heartbeat(self, heartbeat: Heartbeat) -> None:
         member = self.members.get(str(heartbeat.get("id")))
         if member is not None:
             before = member.heartbeat.get("state"), member.is_serving
@@ -171,7 +222,7 @@ class InstanceGroup(ABC):
         try:
             if member.control is None:
                 raise ControlError("no control connection")
-            await member.control.call("stop", timeout_s=5)
+            await member.control.call(InstanceRpc.stop(), timeout_s=5)
             await asyncio.wait_for(process.exited.wait(), self.config.drain_timeout_s + 30)
         except (ControlError, TimeoutError) as error:
             if not process.exited.is_set():
@@ -194,8 +245,8 @@ class InstanceGroup(ABC):
 
 async def request_checkpoint(
     worker: InstanceHandle | None, timeout_s: float = MAX_CHECKPOINT_TIMEOUT_S, *, needs_proof: bool = False
-) -> Any:
+) -> CheckpointResult:
     """Ask `worker` to take a checkpoint. Raises ControlError."""
     if worker is None or worker.control is None:
         raise ControlError("no instance can take a checkpoint now")
-    return await worker.control.call("checkpoint", timeout_s=timeout_s, needs_proof=needs_proof)
+    return await worker.control.call(InstanceRpc.checkpoint(needs_proof=needs_proof), timeout_s=timeout_s)

@@ -7,12 +7,14 @@ import contextlib
 import logging
 import time
 from collections.abc import Callable
-from typing import Any
 
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.child_process import InstanceProcess
 from aurora_mysql.cluster.members.failover import Activity, Candidate, HangDetector, RestartBackoff, Verdict
+from aurora_mysql.cluster.process.instance_report import Heartbeat, InstanceReport
+from aurora_mysql.cluster.process.instance_rpc import InstanceAssignment, InstanceRpc, PeerAddress
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
+from aurora_mysql.cluster.process.status_document import InstanceStatus
 from aurora_mysql.cluster.state.config import InstanceSpec
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.encryption.root_key import RootKey
@@ -44,7 +46,7 @@ class InstanceHandle:
         self.directory = directory
         self.process: InstanceProcess | None = None
         self.control: ControlClient | None = None
-        self.heartbeat: dict[str, Any] = {}
+        self.heartbeat: Heartbeat = {}
         self.is_writer = False
         #: The epoch in which this instance is the writer.
         self.epoch = 0
@@ -54,8 +56,8 @@ class InstanceHandle:
         #: The next process accepts sessions transferred from the previous release.
         self.follows_upgrade = False
         #: Returns the instances whose row stores a starting process may copy.
-        self.list_peers: Callable[[], list[dict[str, Any]]] = list
-        self.assigned: dict[str, Any] | None = None
+        self.list_peers: Callable[[], list[PeerAddress]] = list
+        self.assigned: InstanceAssignment | None = None
         self._adopted = False
         self._link_port = 0
         self.watcher: asyncio.Task[None] | None = None
@@ -117,7 +119,7 @@ class InstanceHandle:
             return None
         return Target(self.id, self._link_port)
 
-    def merge_report(self, report: dict[str, Any]) -> None:
+    def merge_report(self, report: InstanceReport) -> None:
         """Record the status that the instance has sent in a response."""
         self.heartbeat.update(report)
         self._record_link_port()
@@ -132,7 +134,7 @@ class InstanceHandle:
         lsn, lag_ms = int(self.heartbeat.get("visible_lsn", 0)), self.heartbeat.get("lag_ms") or 0.0
         return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm, self.has_tables)
 
-    def record_heartbeat(self, heartbeat: dict[str, Any]) -> None:
+    def record_heartbeat(self, heartbeat: Heartbeat) -> None:
         if self.process is None or heartbeat.get("pid") != self.process.pid:
             return
         self.heartbeat = heartbeat
@@ -161,7 +163,7 @@ class InstanceHandle:
         self.heartbeat, self.assigned, self.is_stepping_down = {}, None, False
         return adopted
 
-    async def connect(self, heartbeat_port: int, *, timeout_s: float) -> dict[str, Any] | None:
+    async def connect(self, heartbeat_port: int, *, timeout_s: float) -> InstanceReport | None:
         """Connect to the process's control server and return its status, or None if the process exits first.
 
         Raises:
@@ -183,7 +185,7 @@ class InstanceHandle:
                 await asyncio.wait_for(process.exited.wait(), 0.02)
         return None
 
-    async def _try_hello(self, control_port: int, heartbeat_port: int) -> dict[str, Any] | None:
+    async def _try_hello(self, control_port: int, heartbeat_port: int) -> InstanceReport | None:
         """Send `hello` and return the instance's status, or None if the caller should retry."""
         try:
             client = await ControlClient.connect(control_port, self.directory.token())
@@ -192,15 +194,17 @@ class InstanceHandle:
             await asyncio.sleep(0.1)
             return None
         try:
-            status: dict[str, Any] = await client.call(
-                "hello", heartbeat_port=heartbeat_port, follows_upgrade=self.follows_upgrade, peers=self.list_peers()
+            status = await client.call(
+                InstanceRpc.hello(
+                    heartbeat_port=heartbeat_port, follows_upgrade=self.follows_upgrade, peers=self.list_peers()
+                )
             )
         except ControlError as error:
             log.info("instance %s: %s", self.id, error)
             client.close()
             return None
-        self.heartbeat, self.control = status, client
-        self._record_link_port()
+        self.heartbeat, self.control = {}, client
+        self.merge_report(status)
         return status
 
     def forget_key(self) -> None:
@@ -218,7 +222,7 @@ class InstanceHandle:
         self.exits += 1
         return self._backoff.next_delay_s(uptime_s)
 
-    def status(self) -> dict[str, Any]:
+    def status(self) -> InstanceStatus:
         """Return one entry of `instances` in `aurora-mysql status`."""
         state = self.heartbeat.get("state", "starting") if self.process is not None else "stopped"
         if self.heartbeat.get("catching_up") and not self.is_writer:
@@ -244,5 +248,11 @@ class InstanceHandle:
             "tier": self.spec.tier,
             "resources": self.heartbeat.get("resources"),
             "endpoint": format_endpoint(self.spec.host, self.spec.port),
-            "listens_on": [name for name in ("cluster", "reader") if (self.assigned or {}).get(f"{name}_endpoint")],
+            "listens_on": self._list_endpoints(),
         }
+
+    def _list_endpoints(self) -> list[str]:
+        if self.assigned is None:
+            return []
+        endpoints = {"cluster": self.assigned["cluster_endpoint"], "reader": self.assigned["reader_endpoint"]}
+        return [name for name, is_assigned in endpoints.items() if is_assigned]

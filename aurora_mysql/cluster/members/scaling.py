@@ -108,7 +108,7 @@ class LoadHistory:
             self.samples.popleft()
 
 
-def _identify(measurements: Mapping[str, Measurement]) -> set[tuple[str, int, str]]:
+def _identify(measurements: Mapping[str, Measurement]) -> set[tuple[str, int | None, str]]:
     return {(name, one["pid"], one["role"]) for name, one in measurements.items()}
 
 

@@ -13,7 +13,9 @@ import logging
 import socket
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
+
+from aurora_mysql.cluster.process.instance_report import Heartbeat, InstanceReport
 
 if TYPE_CHECKING:
     from aurora_mysql.cluster.process.stall_detector import StallDetector
@@ -27,7 +29,7 @@ class HeartbeatSender:
     """Sends `report()`, the instance's identity and the event loop's state until stopped."""
 
     def __init__(
-        self, instance_id: str, token: str, report: Callable[[], dict[str, Any]], stall_detector: StallDetector
+        self, instance_id: str, token: str, report: Callable[[], InstanceReport], stall_detector: StallDetector
     ) -> None:
         self._instance_id = instance_id
         self._token = token
@@ -54,7 +56,7 @@ class HeartbeatSender:
                 loop_age_s, loop_activity = self._stall_detector.sample()
                 if not self._port:
                     continue
-                heartbeat = {
+                heartbeat: Heartbeat = {
                     "id": self._instance_id,
                     "token": self._token,
                     "loop_age_s": loop_age_s,
@@ -70,13 +72,13 @@ class HeartbeatSender:
 class HeartbeatReceiver(asyncio.DatagramProtocol):
     """Passes authenticated heartbeats to a callback."""
 
-    def __init__(self, token: str, on_heartbeat: Callable[[dict[str, Any]], None]) -> None:
+    def __init__(self, token: str, on_heartbeat: Callable[[Heartbeat], None]) -> None:
         self._token = token
         self._on_heartbeat = on_heartbeat
 
     @classmethod
     async def listen(
-        cls, token: str, on_heartbeat: Callable[[dict[str, Any]], None]
+        cls, token: str, on_heartbeat: Callable[[Heartbeat], None]
     ) -> tuple[asyncio.DatagramTransport, int]:
         """Listen on a free loopback port. Return the transport and the port."""
         loop = asyncio.get_running_loop()
@@ -85,9 +87,9 @@ class HeartbeatReceiver(asyncio.DatagramProtocol):
         )
         return transport, transport.get_extra_info("sockname")[1]
 
-    def datagram_received(self, data: bytes, addr: tuple[str | Any, int]) -> None:
+    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
         try:
-            heartbeat = json.loads(data)
+            heartbeat: Heartbeat = json.loads(data)
         except ValueError:
             return
         if isinstance(heartbeat, dict) and heartbeat.pop("token", None) == self._token:

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, TypedDict
 
 from aurora_mysql.cluster.process.status_document import InstanceResources, Role
 
-if TYPE_CHECKING:  # the supervisor must not load this module
+if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.replication.replica.service import ReplicationErrorDocument
+    from aurora_mysql.storage.quorum.membership import LayoutDocument
 
 
 class CacheReport(TypedDict, total=False):
@@ -42,7 +43,7 @@ class WriterReport(TypedDict, total=False):
     is_full: bool
     placed: int
     held_up: str
-    places: Sequence[dict[str, object]]
+    places: Sequence[LayoutDocument]
 
 
 class InstanceReport(CacheReport, WriterReport, total=False):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, NotRequired, Protocol, TypedDict
+from typing import TYPE_CHECKING, NotRequired, Protocol, TypedDict, Unpack
 
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.measurement import InstanceCounters
@@ -47,7 +47,10 @@ class FleetHealth(TypedDict):
 
 
 class SharedAssignment(TypedDict):
-    """The arguments of `assign` that are the same for all instances of a machine."""
+    """The arguments of `assign` that are the same for all instances of a machine.
+
+    In a multi-machine cluster, `regions` has each instance's region, and `health` is for the metrics.
+    """
 
     writer: WriterAddress | None
     instances: list[str]
@@ -180,18 +183,8 @@ class InstanceRpc(Protocol):
         """Return the system variables that a restart would change."""
 
     @method
-    def assign(
-        self,
-        *,
-        writer: WriterAddress | None,
-        cluster_endpoint: bool,
-        reader_endpoint: bool,
-        instances: list[str],
-        regions: dict[str, str] | None = None,
-        health: FleetHealth | None = None,
-        peers: Sequence[PeerAddress] = (),
-    ) -> bool:
-        """Listen on these endpoints, and follow `writer`. `regions` and `health` need a multi-machine cluster."""
+    def assign(self, **assignment: Unpack[InstanceAssignment]) -> bool:
+        """Listen on these endpoints, and follow `writer`."""
 
     @method
     def promote(self, *, min_epoch: int) -> InstanceReport:

@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 import logging
+from typing import TypedDict
 
-from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings, SettingsName
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import IssuedCertificate
 
 log = logging.getLogger(__name__)
 
-#: The name of the managed settings. They have the fields of IssuedCertificate, and exist only with a zone.
-SETTINGS_NAME = "certificate"
+
+class CertificateSettings(TypedDict):
+    """The fields of IssuedCertificate."""
+
+    key: str
+    certificate: str
+
+
+#: These managed settings exist only with a zone.
+SETTINGS_NAME = SettingsName[CertificateSettings]("certificate")
 
 
 def follow_issued_certificate(managed: ManagedSettings, certificate: ServerCertificate) -> None:
@@ -24,7 +33,7 @@ def follow_issued_certificate(managed: ManagedSettings, certificate: ServerCerti
         log.error("the certificate lacks the DNS names until the manager and then this process restart: %s", error)
 
 
-def _parse(settings: Settings) -> IssuedCertificate | None:
+def _parse(settings: CertificateSettings | None) -> IssuedCertificate | None:
     if settings is None:
         return None
     return IssuedCertificate(settings["key"], settings["certificate"])

@@ -52,8 +52,8 @@ class Method(Generic[P, R]):
     """A declared method, with the parameters `P` and the result `R`."""
 
     def __init__(self, declaration: Callable[Concatenate[Never, P], R], *, is_strict: bool) -> None:
-        self.name, self.is_strict = declaration.__name__, is_strict
-        self.parameters = tuple(inspect.signature(declaration).parameters)[1:]
+        self.name, self._is_strict = declaration.__name__, is_strict
+        self._signature = inspect.getfullargspec(declaration)
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> Request[R]:
         """Build a request. All parameters are keyword-only."""
@@ -62,11 +62,14 @@ class Method(Generic[P, R]):
     def bind(self, handler: Callable[P, Awaitable[R]]) -> Binding:
         """Pair this method with its handler, which has the declared signature and supplies the defaults."""
         run: Callable[..., Awaitable[R]] = handler
+        known = self._signature.kwonlyargs
+        if self._is_strict or self._signature.varkw:
+            return Binding(self.name, lambda args: run(**args))
+        return Binding(self.name, lambda args: run(**{name: args[name] for name in known if name in args}))
 
-        def serve(args: Mapping[str, object]) -> Awaitable[R]:
-            return run(**{name: value for name, value in args.items() if self.is_strict or name in self.parameters})
-
-        return Binding(self.name, serve)
+    def bind_request(self, handler: Callable[[Request[R]], Awaitable[R]]) -> Binding:
+        """Pair this method with a handler that forwards the request, and so needs the arguments as they were sent."""
+        return Binding(self.name, lambda args: handler(Request(self.name, args)))
 
 
 def method(declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
@@ -77,3 +80,8 @@ def method(declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
 def strict_method(declaration: Callable[Concatenate[Never, P], R]) -> Method[P, R]:
     """Declare a method that fails if it gets an unknown argument, which may have been meant to restrict it."""
     return Method(declaration, is_strict=True)
+
+
+def list_methods(*protocols: type) -> list[NamedMethod]:
+    """Return the methods that these classes declare."""
+    return [value for protocol in protocols for value in vars(protocol).values() if isinstance(value, Method)]

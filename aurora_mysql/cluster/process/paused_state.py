@@ -13,10 +13,13 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from aurora_mysql.network.firewall import Rule
 from aurora_mysql.util.subprocesses import module_command
+
+if TYPE_CHECKING:
+    from aurora_mysql.cluster.process.status_document import StatusDocument
 
 #: Has the descriptor of a file in memory. A file on disk would show the rules of an encrypted cluster.
 _VARIABLE = "AURORA_MYSQL_PAUSED_STATE"
@@ -57,7 +60,7 @@ class PausedState:
     listeners: list[OpenListener]
     rules: dict[str, list[Rule]]
     settings_digest: str
-    status: dict[str, Any]
+    status: StatusDocument
     fork_server: list[int] = field(default_factory=list)
 
     @classmethod

@@ -2,7 +2,7 @@
 
 A connection's first line is the cluster token. Each later line is a request ``{"id", "op", "args"}`` or a response
 ``{"id", "result"}`` or ``{"id", "error"}``. Requests run concurrently and may complete out of order, because a
-checkpoint takes minutes and a promotion must not wait for it.
+checkpoint takes minutes and a promotion must not wait for it. methods.py declares the requests.
 """
 
 from __future__ import annotations
@@ -14,15 +14,22 @@ import json
 import logging
 import socket
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, overload
+from typing import Any, NotRequired, TypedDict, overload
 
-from aurora_mysql.cluster.process.methods import R, Request
+from aurora_mysql.cluster.process.methods import Binding, R, Request
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES, ConnectionServer
 
 log = logging.getLogger(__name__)
 
-Handler = Callable[[str, dict[str, Any]], Awaitable[Any]]
+Handler = Callable[[Request[object]], Awaitable[object]]
+
+
+class _Response(TypedDict):
+    id: int
+    #: The request's declaration has the type of the result.
+    result: NotRequired[Any]
+    error: NotRequired[str]
 
 
 class ControlError(AuroraError):
@@ -33,8 +40,25 @@ class NoResponseError(ControlError):
     """The outcome of a request is unknown, because it timed out or the peer disconnected."""
 
 
+class Handlers:
+    """A table of the handlers of declared methods."""
+
+    def __init__(self, *bindings: Binding) -> None:
+        self._serve = dict(bindings)
+
+    def __contains__(self, op: str) -> bool:
+        return op in self._serve
+
+    async def handle(self, request: Request[R]) -> R:
+        """Run the request's handler. Raises ControlError if there is none."""
+        if request.op not in self._serve:
+            raise ControlError(f"unknown request {request.op!r}")
+        result: R = await self._serve[request.op](request.args)
+        return result
+
+
 class ControlServer(ConnectionServer):
-    """Serves `handler(op, args) -> result`. An AuroraError becomes an error response."""
+    """Serves `handler(request) -> result`. An AuroraError becomes an error response."""
 
     def __init__(self, handler: Handler, token: str) -> None:
         super().__init__("control", self._serve_connection)
@@ -73,9 +97,9 @@ class ControlServer(ConnectionServer):
 
     async def _handle_request(self, line: bytes) -> bytes:
         request = json.loads(line)
-        response: dict[str, Any] = {"id": request["id"]}
+        response: _Response = {"id": request["id"]}
         try:
-            response["result"] = await self._handler(request["op"], request.get("args", {}))
+            response["result"] = await self._handler(Request(request["op"], request.get("args", {})))
         except AuroraError as error:
             response["error"] = str(error)
         except Exception as error:
@@ -93,7 +117,7 @@ class ControlClient:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._writer = writer
         self._next_id = 0
-        self._pending: dict[int, asyncio.Future[dict[str, Any]]] = {}
+        self._pending: dict[int, asyncio.Future[_Response]] = {}
         self._listening = asyncio.create_task(self._listen(reader), name="control-answers")
 
     @classmethod

@@ -27,19 +27,13 @@ def list_certificate_addresses(config: ClusterConfig) -> tuple[str, ...]:
 
 def build_server_options(directory: DataDir, config: ClusterConfig, root: RootKey | None) -> ServerOptions:
     """Return the same options in every process, because they share the generated TLS and login keys."""
+    values = config.select_for(ServerOptions) | {"data_dir": directory.root}
+    for name in ("tls_cert", "tls_key", "tls_ca"):
+        values[name] = Path(values[name]) if values[name] else None
     return ServerOptions(
-        data_dir=directory.root,
+        **values,
         run_dir=directory.run,
         cluster_token=directory.token(),
-        tls=config.tls,
         secrets_key=None if root is None else root.derive("key files", b"").hex().encode(),
-        tls_cert=Path(config.tls_cert) if config.tls_cert else None,
-        tls_key=Path(config.tls_key) if config.tls_key else None,
-        tls_ca=Path(config.tls_ca) if config.tls_ca else None,
         tls_addresses=list_certificate_addresses(config),
-        require_secure_transport=config.require_secure_transport,
-        default_authentication_plugin=config.default_authentication_plugin,
-        max_connections=config.max_connections,
-        max_allowed_packet_bytes=config.max_allowed_packet_bytes,
-        connect_timeout_s=config.connect_timeout_s,
     )

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from typing import Any
 
+from aurora_mysql.cluster.process.instance_report import InstanceReport
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
+from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
+from aurora_mysql.cluster.process.status_document import Endpoints, InstanceStatus, StatusDocument
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.util.addresses import format_endpoint
@@ -14,7 +17,7 @@ from aurora_mysql.util.addresses import format_endpoint
 _TIMEOUT_S = 5.0
 
 
-def list_endpoints(config: ClusterConfig, state: ClusterState, metrics_ports: Mapping[str, int]) -> dict[str, Any]:
+def list_endpoints(config: ClusterConfig, state: ClusterState, metrics_ports: Mapping[str, int]) -> Endpoints:
     """Return the addresses for clients and Prometheus. `metrics_ports` has the ports that instances reported, 0 for
     none.
 
@@ -37,7 +40,7 @@ def _format_optional(host: str, port: int) -> str | None:
     return format_endpoint(host, port) if port else None
 
 
-async def fetch_unsupervised_status(directory: DataDir, config: ClusterConfig, state: ClusterState) -> dict[str, Any]:
+async def fetch_unsupervised_status(directory: DataDir, config: ClusterConfig, state: ClusterState) -> StatusDocument:
     """Return the status document without a supervisor. It has no backup or encryption details.
 
     Raises:
@@ -46,27 +49,36 @@ async def fetch_unsupervised_status(directory: DataDir, config: ClusterConfig, s
     running = [spec.id for spec in state.members if directory.find_process(spec.id) is not None]
     if not running:
         raise ControlError(f"nothing is running on {directory.root}; start it with `aurora-mysql start`")
-    answers = await asyncio.gather(*(try_call_process(directory, name, "status") for name in running))
+    answers = await asyncio.gather(*(try_call_process(directory, name, InstanceRpc.status()) for name in running))
     reports = {name: answer for name, answer in zip(running, answers, strict=True) if answer is not None}
     writer = next((name for name, report in reports.items() if report["role"] == "writer"), running[0])
     return {
         "supervisor": False,
         "endpoints": list_endpoints(config, state, {name: report["metrics_port"] for name, report in reports.items()}),
         "instances": [_instance_status(spec.id, spec.id in running, reports.get(spec.id)) for spec in state.members],
-        "volume": await try_call_process(directory, writer, "volume_status"),
+        "volume": await try_call_process(directory, writer, InstanceRpc.volume_status()),
         "backup": None,
         "encryption": {"enabled": False},
     }
 
 
-def _instance_status(name: str, is_running: bool, report: Mapping[str, Any] | None) -> dict[str, Any]:
+def _instance_status(name: str, is_running: bool, report: InstanceReport | None) -> InstanceStatus:
     if report is None:
         state = "silent" if is_running else "stopped"
         return {"id": name, "role": "reader", "pid": None, "state": state, "applied_lsn": 0, "lag_ms": None}
-    return {"id": name, **{key: report[key] for key in ("role", "pid", "state", "applied_lsn", "lag_ms")}}
+    return {
+        "id": name,
+        "role": report["role"],
+        "pid": report["pid"],
+        "state": report["state"],
+        "applied_lsn": report["applied_lsn"],
+        "lag_ms": report["lag_ms"],
+    }
 
 
-async def try_call_process(directory: DataDir, name: str, op: str, timeout_s: float = _TIMEOUT_S, **args: Any) -> Any:
+async def try_call_process(
+    directory: DataDir, name: str, request: Request[R], timeout_s: float = _TIMEOUT_S
+) -> R | None:
     """Send a request to the process `name`. Return None if that fails."""
     process_info = directory.find_process(name)
     if process_info is None:
@@ -74,7 +86,7 @@ async def try_call_process(directory: DataDir, name: str, op: str, timeout_s: fl
     try:
         client = await ControlClient.connect(process_info["control_port"], directory.token())
         try:
-            return await client.call(op, timeout_s=timeout_s, **args)
+            return await client.call(request, timeout_s=timeout_s)
         finally:
             client.close()
     except ControlError:

@@ -63,7 +63,7 @@ class SupervisorRpc(Protocol):
 
     @method
     def routes(self, *, pid: int, applied: RoutesDocument | None) -> RoutesDocument | None:
-        """Return the routes once they differ from `applied`, or after a timeout. Only a router has a `pid` but 0."""
+        """Return the routes when they differ from `applied`, or on a timeout. Only a router has a nonzero `pid`."""
 
     @method
     def failover(self, *, target: str | None = None) -> FailoverResult:

@@ -11,9 +11,10 @@ import logging
 import os
 import signal
 import time
-from typing import Any
 
+from aurora_mysql.cluster.process.instance_rpc import RouterRpc
 from aurora_mysql.cluster.process.status import try_call_process
+from aurora_mysql.cluster.process.status_document import RouterStatus
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
 
 log = logging.getLogger(__name__)
@@ -54,10 +55,10 @@ async def stop_routers(directory: DataDir) -> None:
         path.unlink(missing_ok=True)
 
 
-async def fetch_router_status(directory: DataDir) -> dict[str, Any]:
+async def fetch_router_status(directory: DataDir) -> RouterStatus:
     """Return the `router` object of `aurora-mysql status`. The counters are those of the router that listens."""
     process_info = directory.find_process(ROUTER)
-    counters = await try_call_process(directory, ROUTER, "status", _STATUS_TIMEOUT_S)
+    counters = await try_call_process(directory, ROUTER, RouterRpc.status(), _STATUS_TIMEOUT_S)
     return {
         "state": "stopped" if process_info is None else "silent" if counters is None else "available",
         "pid": None if process_info is None else process_info["pid"],

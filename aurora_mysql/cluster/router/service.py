@@ -7,21 +7,23 @@ import contextlib
 import logging
 import os
 import signal
-from typing import Any
 
 from setproctitle import getproctitle, setproctitle
 
+from aurora_mysql.cluster.process.instance_rpc import PauseRpc, RouterRpc, SettingsRpc
 from aurora_mysql.cluster.process.issued_certificate import follow_issued_certificate
-from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer
+from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer, Handlers
 from aurora_mysql.cluster.process.security_rules import follow_security_groups
 from aurora_mysql.cluster.process.server_options import build_server_options
 from aurora_mysql.cluster.process.status import try_call_process
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.router.registry import ROUTES_WAIT_S, format_retired_name
-from aurora_mysql.cluster.state.auto_pause import LEND_LISTENERS, REPORT_ACTIVITY, Activity
+from aurora_mysql.cluster.state.auto_pause import Activity
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
-from aurora_mysql.cluster.state.identity import IDENTITY, Identity
-from aurora_mysql.cluster.state.managed_settings import RELOAD, ManagedSettings, Settings
+from aurora_mysql.cluster.state.group_parameters import PARAMETERS, ParameterSettings
+from aurora_mysql.cluster.state.identity import IDENTITY, Identity, IdentitySettings
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.routing.router import Router
@@ -47,12 +49,19 @@ class RouterService:
         self._managed = ManagedSettings(directory, root)
         follow_security_groups(self._managed, self._router.firewall)
         follow_issued_certificate(self._managed, self._router.certificate)
-        self._managed.watch("parameters", self._apply_parameters)
+        self._managed.watch(PARAMETERS, self._apply_parameters)
         self._routes: Routes | None = None
         self._name = ROUTER
         self._retired = asyncio.Event()
         self._moved = asyncio.Event()
         self._managed.watch(IDENTITY, self._set_identity)
+        self.handlers = Handlers(
+            RouterRpc.status.bind(self._report),
+            RouterRpc.retire.bind(self._retire),
+            SettingsRpc.reload_settings.bind(self._managed.reload),
+            PauseRpc.report_activity.bind(self._report_activity),
+            PauseRpc.lend_listeners.bind(self._lend_listeners),
+        )
 
     async def run(self) -> None:
         """Take over the routing endpoint from the previous router, if one runs, and serve it.
@@ -63,7 +72,7 @@ class RouterService:
         stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
-        control = ControlServer(self._handle, self._token)
+        control = ControlServer(self.handlers.handle, self._token)
         control_port = await control.start()
         self._moved.clear()
         await self._listen()
@@ -84,11 +93,11 @@ class RouterService:
             (self._directory.run / f"{self._name}.json").unlink(missing_ok=True)
         log.info("stopped")
 
-    def _apply_parameters(self, settings: Settings) -> None:
+    def _apply_parameters(self, settings: ParameterSettings | None) -> None:
         values = (settings or {}).get("cluster", {}).get("values", {})
         self._router.restrict_tls(TlsPolicy.from_parameters(values))
 
-    def _set_identity(self, settings: Settings) -> None:
+    def _set_identity(self, settings: IdentitySettings | None) -> None:
         if (identity := Identity.from_settings(settings)) is not None and identity.routing_host != self._host:
             self._host = identity.routing_host
             self._router.disconnect_clients()  # they have asked for a name that may now be another cluster's
@@ -111,24 +120,25 @@ class RouterService:
 
     async def _listen(self) -> None:
         # This comes last in the start, because the port refuses clients between the next two steps.
-        await try_call_process(self._directory, ROUTER, "retire")
+        await try_call_process(self._directory, ROUTER, RouterRpc.retire())
         try:
             await self._router.listen(self._host, self._port)
         except OSError as error:
             address = format_endpoint(self._host, self._port)
             raise ConfigError(f"cannot listen on {address} (routing endpoint): {error.strerror}") from None
 
-    async def _handle(self, op: str, args: dict[str, Any]) -> Any:
-        if op == "status":
-            return self._router.report()
-        if op == RELOAD:
-            return await self._managed.reload()
-        if op == LEND_LISTENERS:
-            self._router.listeners.lend()
-        if op in (REPORT_ACTIVITY, LEND_LISTENERS):  # the writer counts the connections that have ended
-            return Activity(connections=self._router.client_count, opened=0, reasons=[])
-        if op != "retire":
-            raise ControlError(f"unknown request {op!r}")
+    async def _report(self) -> dict[str, int]:
+        return self._router.report()
+
+    async def _report_activity(self) -> Activity:
+        # The writer counts the connections that have ended.
+        return Activity(connections=self._router.client_count, opened=0, reasons=[])
+
+    async def _lend_listeners(self) -> Activity:
+        self._router.listeners.lend()
+        return await self._report_activity()
+
+    async def _retire(self) -> bool:
         if not self._retired.is_set():
             self._name, run = format_retired_name(os.getpid()), self._directory.run
             (run / f"{ROUTER}.json").rename(run / f"{self._name}.json")
@@ -157,7 +167,8 @@ class RouterService:
     async def _poll_routes(self, supervisor: ControlClient) -> None:
         while True:
             applied = None if self._routes is None else self._routes.to_json()
-            answer = await supervisor.call("routes", timeout_s=2 * ROUTES_WAIT_S, pid=os.getpid(), applied=applied)
+            request = SupervisorRpc.routes(pid=os.getpid(), applied=applied)
+            answer = await supervisor.call(request, timeout_s=2 * ROUTES_WAIT_S)
             if answer is not None and (routes := Routes.from_json(answer)) != self._routes:
                 self._routes = routes
                 self._router.set_routes(routes)

@@ -20,8 +20,6 @@ PAUSE_SETTINGS = SettingsName[PauseSettings]("auto_pause")
 AUTO_PAUSE: Final = "auto_pause"
 #: The state of the instances and the router in the status of a cluster that is pausing, paused or resuming.
 PAUSED = "paused"
-#: Requests to an instance or the router. Both are answered with an `Activity`.
-REPORT_ACTIVITY, LEND_LISTENERS = "report_activity", "lend_listeners"
 
 
 class Activity(TypedDict):

@@ -13,6 +13,7 @@ from aurora_mysql.cluster.state.manager_dir import find_managed_config
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.chunks.manifest import FORMAT_VERSION
 from aurora_mysql.storage.remote.locator import get_locator
+from aurora_mysql.storage.remote.methods import StorageRpc
 from aurora_mysql.storage.remote.wire import call_remote
 
 log = logging.getLogger(__name__)
@@ -41,7 +42,7 @@ def is_upgraded(directory: DataDir) -> bool:
     locator = get_locator(directory.root)
     try:
         machines = locator.node_dir.roster.machines if locator.node_dir.exists else ()
-        formats: list[int] = [call_remote(locator.link(machine.name), "manifest_format") for machine in machines]
+        formats = [call_remote(locator.link(machine.name), StorageRpc.manifest_format()) for machine in machines]
         return min([find_local_format(directory), *formats]) >= FORMAT_VERSION
     except (OSError, StorageError) as error:  # an earlier release refuses the request
         log.debug("manifests keep their earlier format: %s", error)

@@ -9,21 +9,24 @@ import signal
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
 
+from aurora_mysql.cluster.process.instance_rpc import PauseRpc, SettingsRpc
+from aurora_mysql.cluster.process.measurement import Measurement
+from aurora_mysql.cluster.process.methods import R, Request, Send
 from aurora_mysql.cluster.process.paused_state import OpenListener, PausedState, compute_settings_digest
-from aurora_mysql.cluster.process.rpc import ControlError, Handler
+from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status import try_call_process
+from aurora_mysql.cluster.process.status_document import InstanceStatus, StatusDocument, VolumeDocument
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.router.registry import list_routers
 from aurora_mysql.cluster.state.auto_pause import (
     AUTO_PAUSE,
-    LEND_LISTENERS,
+    PAUSE_SETTINGS,
     PAUSED,
-    REPORT_ACTIVITY,
     Activity,
+    PauseSettings,
     PauseStatus,
 )
-from aurora_mysql.cluster.state.managed_settings import RELOAD, Settings
 from aurora_mysql.cluster.state.security_groups import API_RULES, FILE_RULES
 from aurora_mysql.cluster.supervisor.listener_store import ListenerStore
 from aurora_mysql.cluster.supervisor.pause_policy import IdleTimer, choose_interval_s
@@ -36,7 +39,7 @@ log = logging.getLogger(__name__)
 _RESUME_TIMEOUT_S = 60.0
 _RETURN_TIMEOUT_S, _ANSWER_TIMEOUT_S, _POLL_S = 10.0, 5.0, 0.02
 #: These requests only observe the cluster.
-_PASSIVE = ("status", "volume", "measure", RELOAD)
+_PASSIVE = (SupervisorRpc.volume, SupervisorRpc.measure, SettingsRpc.reload_settings)
 
 
 class AutoPause:
@@ -48,14 +51,15 @@ class AutoPause:
     """
 
     def __init__(
-        self, supervisor: Supervisor, handle: Handler, stop: asyncio.Event, module: str, paused: PausedState | None
+        self, supervisor: Supervisor, handle: Send, stop: asyncio.Event, module: str, paused: PausedState | None
     ) -> None:
         self._supervisor, self._handle, self._stop, self._module = supervisor, handle, stop, module
+        self._group = supervisor.group
         self._timer, self._requests = IdleTimer(time.monotonic()), 0
         self._status = PauseStatus(state="active", delay_s=None, reasons=[], is_overdue=False, paused_s=0, resumed_s=0)
         self._manager_reasons: list[str] = []
         #: The status document while the cluster isn't active.
-        self._document: dict[str, Any] = {}
+        self._document: StatusDocument
         self._active = asyncio.Event()
         self._store: ListenerStore | None = None
         if paused is None:
@@ -63,33 +67,44 @@ class AutoPause:
         else:
             self._document, self._store = paused.status, ListenerStore(supervisor.directory.run, paused.listeners)
             self._status["state"], self._status["paused_s"] = "resuming", paused.status[AUTO_PAUSE]["paused_s"]
-            supervisor.is_resuming = True
-        supervisor.managed.watch(AUTO_PAUSE, self._apply_settings)
+            self._group.is_resuming = True
+        self._status_handlers = Handlers(SupervisorRpc.status.bind(self._report_status))
+        self._pausing_handlers = Handlers(
+            SupervisorRpc.volume.bind(self._report_last_volume), SupervisorRpc.measure.bind(_measure_nothing)
+        )
+        supervisor.managed.watch(PAUSE_SETTINGS, self._apply_settings)
 
-    def _apply_settings(self, settings: Settings) -> None:
+    def _apply_settings(self, settings: PauseSettings | None) -> None:
         self._status["delay_s"] = None if settings is None else float(settings["delay_s"])
         self._status["reasons"] = self._manager_reasons = [] if settings is None else list(settings["reasons"])
         self._status["is_overdue"], self._timer.active_s = False, time.monotonic()
 
-    async def handle(self, op: str, args: dict[str, Any]) -> Any:
+    async def handle(self, request: Request[R]) -> R:
         """Serve a control request. One that needs the instances waits until they run."""
-        if op == "status":
-            document = await self._handle(op, args) if self._active.is_set() else self._document
-            is_shown = self._status["delay_s"] is not None or self._status["paused_s"]
-            return {**document, AUTO_PAUSE: self._status} if is_shown else document
-        if op in ("volume", "measure") and self._status["state"] == "pausing":
-            return self._document["volume"] if op == "volume" else {}
-        if op == "volume":
+        if request.op in self._status_handlers:
+            return await self._status_handlers.handle(request)
+        if request.op in self._pausing_handlers and self._status["state"] == "pausing":
+            return await self._pausing_handlers.handle(request)
+        if request.is_for(SupervisorRpc.volume):
             await self._active.wait()
-        if op in _PASSIVE or (op == "routes" and args.get("pid")):  # only a router has a pid
-            return await self._handle(op, args)
+        is_from_router = request.is_for(SupervisorRpc.routes) and request.args.get("pid")  # only a router has a pid
+        if request.is_for(*_PASSIVE) or is_from_router:
+            return await self._handle(request)
         self._requests += 1
         try:
             await self._active.wait()
-            return await self._handle(op, args)
+            return await self._handle(request)
         finally:
             self._requests -= 1
             self._timer.active_s = time.monotonic()
+
+    async def _report_status(self) -> StatusDocument:
+        document = await self._handle(SupervisorRpc.status()) if self._active.is_set() else self._document
+        is_shown = self._status["delay_s"] is not None or self._status["paused_s"]
+        return {**document, AUTO_PAUSE: self._status} if is_shown else document
+
+    async def _report_last_volume(self) -> VolumeDocument | None:
+        return self._document["volume"]
 
     async def run(self) -> None:
         """Watch the cluster until cancelled, or until this process is replaced."""
@@ -98,7 +113,7 @@ class AutoPause:
                 if self._status["state"] == "resuming":
                     await self._finish_resuming()
                 await asyncio.sleep(choose_interval_s(self._status["delay_s"] or _RESUME_TIMEOUT_S))
-                if self._status["delay_s"] is not None and await self._is_idle(REPORT_ACTIVITY):
+                if self._status["delay_s"] is not None and await self._is_idle(PauseRpc.report_activity()):
                     await self._try_pause()
             except (AuroraError, OSError) as error:
                 log.warning("the cluster did not pause: %s", error)
@@ -106,14 +121,14 @@ class AutoPause:
 
     # -- pausing --------------------------------------------------------------------------------------------------
 
-    async def _is_idle(self, op: str) -> bool:
-        """Send `op` to the processes that serve clients, and return whether the cluster may pause now."""
+    async def _is_idle(self, request: Request[Activity]) -> bool:
+        """Send `request` to the processes that serve clients, and return whether the cluster may pause now."""
         supervisor = self._supervisor
         if supervisor.fleet is None:
-            names = [*supervisor.members, *list_routers(supervisor.directory)]
+            names = [*self._group.members, *list_routers(supervisor.directory)]
         else:
             names = []  # the manager's reason says that it never pauses
-        answers = await asyncio.gather(*(try_call_process(supervisor.directory, name, op) for name in names))
+        answers = await asyncio.gather(*(try_call_process(supervisor.directory, name, request) for name in names))
         activities = {
             name: answer or Activity(connections=0, opened=0, reasons=[f"{name} does not report its activity"])
             for name, answer in zip(names, answers, strict=True)
@@ -130,13 +145,13 @@ class AutoPause:
         # The digest comes first, so that any change that the checks below have missed resumes the cluster.
         digest = await asyncio.to_thread(compute_settings_digest, supervisor.directory.root)
         await supervisor.managed.reload()
-        async with supervisor.exclusive():
+        async with self._group.exclusive():
             store = self._store = ListenerStore(supervisor.directory.run)
             try:
                 # No client can come in once the listeners are lent, so the second report is final.
-                if await self._is_idle(LEND_LISTENERS) and await self._is_idle(REPORT_ACTIVITY):
+                if await self._is_idle(PauseRpc.lend_listeners()) and await self._is_idle(PauseRpc.report_activity()):
                     store.collect()
-                    document = await self._handle("status", {})
+                    document = await self._handle(SupervisorRpc.status())
                     if document["volume"] is not None and not self._requests:
                         await self._pause(store, document, digest)
             finally:
@@ -146,7 +161,7 @@ class AutoPause:
                     await _wait_until(lambda: not store.listeners, _RETURN_TIMEOUT_S)
                     self._close_store()
 
-    async def _pause(self, store: ListenerStore, document: dict[str, Any], digest: str) -> None:
+    async def _pause(self, store: ListenerStore, document: StatusDocument, digest: str) -> None:
         """Stop the processes and replace this one. Return if the cluster is needed again before that, or must stop."""
         supervisor = self._supervisor
         log.info("pausing the cluster, which has been idle for %g s", self._status["delay_s"])
@@ -157,7 +172,7 @@ class AutoPause:
             self._status["paused_s"] = time.time()
             await self._replace_process(store, digest)
         finally:
-            self._status["state"], supervisor.is_resuming = "resuming", True
+            self._status["state"], self._group.is_resuming = "resuming", True
             if not (self._stop.is_set() or supervisor.suspended):
                 supervisor.start_processes()
 
@@ -169,13 +184,13 @@ class AutoPause:
             module=self._module,
             data_dir=str(directory.root),
             log_path=str(directory.log("supervisor")),
-            log_bytes=supervisor.config.log_bytes,
+            log_bytes=self._group.config.log_bytes,
             token=directory.token(),
             control=OpenListener("127.0.0.1", 0, supervisor.control.get_descriptor()),
             listeners=store.listeners,
-            rules={source: group["rules"] for source, group in groups.items() if group is not None},
+            rules={source: list(group["rules"]) for source, group in groups.items() if group is not None},
             settings_digest=digest,
-            status={**self._document, AUTO_PAUSE: {**self._status, "state": PAUSED}},
+            status={**self._document, AUTO_PAUSE: {**self._status, "state": "paused"}},
         )
         # A handler would lose a signal that arrives just before the exec. There is nothing left to stop gracefully.
         handlers = {number: signal.signal(number, signal.SIG_DFL) for number in (signal.SIGTERM, signal.SIGINT)}
@@ -195,10 +210,10 @@ class AutoPause:
         supervisor = self._supervisor
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(supervisor.ready.wait(), _RESUME_TIMEOUT_S)
-        self._status["state"], self._status["resumed_s"], supervisor.is_resuming = "active", time.time(), False
+        self._status["state"], self._status["resumed_s"], self._group.is_resuming = "active", time.time(), False
         self._active.set()
         # A slow start still gets its clients, but an instance that can't start must not keep them waiting forever.
-        await _wait_until(supervisor.ready.is_set, supervisor.config.warm_timeout_s)
+        await _wait_until(supervisor.ready.is_set, self._group.config.warm_timeout_s)
         self._close_store()
         self._timer.active_s = time.monotonic()
         if not supervisor.ready.is_set():
@@ -211,11 +226,22 @@ class AutoPause:
             store.close()
 
 
-def _describe_paused(document: dict[str, Any]) -> dict[str, Any]:
+def _describe_paused(document: StatusDocument) -> StatusDocument:
     """Return the status of the cluster without its processes. The roles and the volume stay as they are."""
-    stopped = {"state": PAUSED, "pid": None}
-    instances = [{**one, **stopped, "lag_ms": None, "warm_percent": None} for one in document["instances"]]
-    return {**document, "instances": instances, "router": document["router"] and {**document["router"], **stopped}}
+    instances: list[InstanceStatus] = [
+        {**one, "state": PAUSED, "pid": None, "lag_ms": None, "warm_percent": None} for one in document["instances"]
+    ]
+    router = document["router"]
+    return {
+        **document,
+        "instances": instances,
+        "router": None if router is None else {**router, "state": PAUSED, "pid": None},
+    }
+
+
+async def _measure_nothing(local: bool = False) -> dict[str, Measurement]:
+    """Return the measurements of a cluster whose instances are stopping for a pause."""
+    return {}
 
 
 async def _wait_until(is_done: Callable[[], bool], timeout_s: float) -> None:

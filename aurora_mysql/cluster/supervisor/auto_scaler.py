@@ -8,10 +8,11 @@ import math
 import re
 import secrets
 import time
-from collections.abc import Awaitable, Callable
-from typing import Any
+from collections.abc import Callable
 
 from aurora_mysql.cluster.members.scaling import INTERVAL_S, Capacity, LoadHistory, Metric, Policy, Rules, decide
+from aurora_mysql.cluster.process.methods import Send
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.config import LAST_TIER, ClusterConfig
 from aurora_mysql.errors import AuroraError
 
@@ -44,7 +45,7 @@ class AutoScaler:
     def __init__(
         self,
         rules: Rules,
-        request: Callable[[str, dict[str, Any]], Awaitable[Any]],
+        request: Send,
         list_readers: Callable[[], list[str] | None],
     ) -> None:
         self._rules, self._request, self._list_readers = rules, request, list_readers
@@ -64,7 +65,7 @@ class AutoScaler:
                 await asyncio.sleep(_RETRY_S)
 
     async def step(self) -> None:
-        measurements = {} if self._list_readers() is None else await self._request("measure", {})
+        measurements = {} if self._list_readers() is None else await self._request(SupervisorRpc.measure())
         now_s, readers = time.monotonic(), self._list_readers()
         self._history.record(now_s, measurements)
         if readers is None or not measurements:
@@ -77,8 +78,8 @@ class AutoScaler:
             return
         log.info("auto scaling from %d to %d readers: %s", len(readers), len(readers) + decision.change, decision.cause)
         for _ in range(decision.change):
-            await self._request("instance_add", {"id": f"auto-scaling-{secrets.token_hex(4)}", "tier": LAST_TIER})
+            await self._request(SupervisorRpc.instance_add(id=f"auto-scaling-{secrets.token_hex(4)}", tier=LAST_TIER))
             self._scaled_out_s = time.monotonic()
         for _ in range(-decision.change):
-            await self._request("instance_remove", {"id": own.pop(), "only_reader": True})
+            await self._request(SupervisorRpc.instance_remove(id=own.pop(), only_reader=True))
             self._scaled_in_s = time.monotonic()

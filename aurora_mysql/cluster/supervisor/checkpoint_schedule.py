@@ -7,9 +7,12 @@ import logging
 import math
 import time
 
-from aurora_mysql.cluster.fleet.fleet import Fleet
+from aurora_mysql.cluster.fleet.fleet_rpc import PeerRpc
+from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import MAX_CHECKPOINT_TIMEOUT_S, InstanceGroup, request_checkpoint
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
+from aurora_mysql.cluster.process.instance_report import Heartbeat
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlError
 
 log = logging.getLogger(__name__)
@@ -25,18 +28,18 @@ _MIN_TIMEOUT_S, _TIMEOUT_FACTOR = 600.0, 4
 
 
 class CheckpointSchedule:
-    def __init__(self, supervisor: InstanceGroup) -> None:
-        self._supervisor = supervisor
+    def __init__(self, group: InstanceGroup) -> None:
+        self._group = group
         self._last_s, self._due_s = time.monotonic(), math.inf
         self._timeout_s = _MIN_TIMEOUT_S
         self._task: asyncio.Task[None] | None = None
         #: The writer's LSN before the last checkpoint that has succeeded.
         self._checkpointed_lsn: int | None = None
 
-    def start_if_due(self, now_s: float, fleet: Fleet | None) -> None:
+    def start_if_due(self, now_s: float, fleet: FleetState | None) -> None:
         """Start a checkpoint if one is due and none is running."""
-        writer, interval_s = self._supervisor.writer(), self._supervisor.config.checkpoint_interval_s
-        heartbeat = {} if writer is None else writer.heartbeat
+        writer, interval_s = self._group.writer(), self._group.config.checkpoint_interval_s
+        heartbeat: Heartbeat = {} if writer is None else writer.heartbeat
         if heartbeat.get("checkpoint_wanted") or heartbeat.get("upload_wanted"):
             interval_s = min(interval_s, _URGENT_INTERVAL_S)
         elif heartbeat.get("has_bucket") and heartbeat["visible_lsn"] == self._checkpointed_lsn:
@@ -48,10 +51,10 @@ class CheckpointSchedule:
             return
         self._last_s, self._due_s, self._task = now_s, math.inf, asyncio.create_task(self._take(writer, fleet))
 
-    def _is_any_starting(self, fleet: Fleet | None) -> bool:
+    def _is_any_starting(self, fleet: FleetState | None) -> bool:
         reports = () if fleet is None else [peer.report for peer in fleet.peers.values()]
         remote = (item["state"] for report in reports if report is not None for item in report.instances)
-        is_local = any(not member.available and not member.stopping for member in self._supervisor.members.values())
+        is_local = any(not member.available and not member.stopping for member in self._group.members.values())
         return is_local or any(state in ("starting", "stopped") for state in remote)
 
     @property
@@ -62,17 +65,18 @@ class CheckpointSchedule:
         if self._task is not None:
             self._task.cancel()
 
-    async def _take(self, writer: InstanceHandle, fleet: Fleet | None) -> None:
+    async def _take(self, writer: InstanceHandle, fleet: FleetState | None) -> None:
         """Take a checkpoint, then make the writer delete the redo that is no longer needed."""
-        worker, began_s = self._supervisor.choose_checkpoint_worker(), time.monotonic()
+        worker, began_s = self._group.choose_checkpoint_worker(), time.monotonic()
         machine, rank = ("", 0) if fleet is None else _choose_machine(fleet, worker)
         if writer.control is None or (worker is None and not machine):
             return
         needs_proof, lsn = bool(writer.heartbeat.get("checkpoint_wanted")), writer.heartbeat.get("visible_lsn")
         try:
             if fleet is not None and machine:
-                options = {"needs_proof": needs_proof} if rank else {}  # an earlier release refuses the argument
-                result = await fleet.peers[machine].call("checkpoint", self._timeout_s, **options)
+                # An earlier release, which reports no rank, refuses the argument.
+                request = PeerRpc.checkpoint(needs_proof=needs_proof) if rank else PeerRpc.checkpoint()
+                result = await fleet.peers[machine].call(request, self._timeout_s)
             else:
                 result = await request_checkpoint(worker, self._timeout_s, needs_proof=needs_proof)
         except ControlError as error:
@@ -84,11 +88,13 @@ class CheckpointSchedule:
             self._checkpointed_lsn = lsn
 
     async def _try_collect(self, below_lsn: int, data_bytes: int) -> bool:
-        writer = self._supervisor.writer()  # there may have been a failover during the checkpoint
+        writer = self._group.writer()  # there may have been a failover during the checkpoint
         if writer is None or writer.control is None:
             return False
         try:
-            await writer.control.call("collect", timeout_s=_MIN_TIMEOUT_S, below_lsn=below_lsn, data_bytes=data_bytes)
+            await writer.control.call(
+                InstanceRpc.collect(below_lsn=below_lsn, data_bytes=data_bytes), timeout_s=_MIN_TIMEOUT_S
+            )
         except ControlError as error:
             log.warning("%s has deleted no redo after this checkpoint: %s", writer.id, error)
             return False
@@ -99,7 +105,7 @@ def _compute_timeout_s(last_request_s: float) -> float:
     return min(max(_TIMEOUT_FACTOR * last_request_s, _MIN_TIMEOUT_S), MAX_CHECKPOINT_TIMEOUT_S)
 
 
-def _choose_machine(fleet: Fleet, local: InstanceHandle | None) -> tuple[str, int]:
+def _choose_machine(fleet: FleetState, local: InstanceHandle | None) -> tuple[str, int]:
     """Return the other machine whose reader should take the checkpoint instead of `local`, if any, and its rank."""
     reports = fleet.view().reports
     ranks = {

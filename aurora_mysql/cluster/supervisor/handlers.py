@@ -5,150 +5,173 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable
-from typing import Any
+from dataclasses import asdict
+from typing import NoReturn
 
-from aurora_mysql.backup.history import BackupHistory, backup_status
+from aurora_mysql.backup.history import BackupDocument, BackupHistory, backup_status
 from aurora_mysql.cluster.fleet.join import NodeOptions, bootstrap_first_node
-from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc, SettingsRpc, WriterRpc
+from aurora_mysql.cluster.process.measurement import Measurement
+from aurora_mysql.cluster.process.methods import R, Request, list_methods
+from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status import list_endpoints
+from aurora_mysql.cluster.process.status_document import StatusDocument, VolumeDocument
+from aurora_mysql.cluster.process.supervisor_rpc import FailoverResult, MachinesRpc, SelectionFields, SupervisorRpc
 from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.config_checks import check_backup_bucket
 from aurora_mysql.cluster.state.instance_list import assign_zone
 from aurora_mysql.cluster.state.managed_overrides import apply_backup_windows
-from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.cluster.supervisor.instance_requests import InstanceRequests
 from aurora_mysql.cluster.supervisor.load_histories import summarize_machines
 from aurora_mysql.cluster.supervisor.measurements import measure_instances
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
 from aurora_mysql.errors import ConfigError, StorageError
-from aurora_mysql.load_history.summary import Histories, Selection
+from aurora_mysql.load_history.summary import Histories, Selection, SummaryMessage
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 
 log = logging.getLogger(__name__)
 
 _CLAIM_TIMEOUT_S, _BUCKET_STATUS_TIMEOUT_S = 60.0, 3.0
-_WRITER_OPS = (
-    *("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator", "set_password"),
-    *("log_position", "raise_counters"),
-)
+_WRITER_METHODS = list_methods(WriterRpc)
 
 
 class Requests:
     """Handles control requests. Methods raise ControlError."""
 
     def __init__(self, supervisor: Supervisor) -> None:
-        self._supervisor = supervisor
+        self._supervisor, self._group = supervisor, supervisor.group
         self._instances = InstanceRequests(supervisor)
-        self._has_bucket = bool(supervisor.state.medium.url)
-        self._bucket_read: asyncio.Future[dict[str, Any] | None] | None = None
-
-    async def handle(self, op: str, args: dict[str, Any]) -> Any:
-        supervisor, fleet = self._supervisor, self._supervisor.fleet
-        if op == "routes":
-            return await supervisor.router.wait_for_routes(**args)
-        if op == "measure":
-            peers = () if fleet is None or args.get("local") else fleet.peers.values()
-            return await measure_instances(supervisor.members.values(), peers)
-        if op == "load":
-            histories = Histories(supervisor.directory.load_histories, supervisor.root)
-            machines = {} if fleet is None or args.get("local") else dict(fleet.peers)
-            return await summarize_machines(histories, machines, Selection(*args["selection"]))
-        if op == "claim_bucket":
-            return await self._claim_bucket(**args)
-        if op == RELOAD:
-            return await supervisor.managed.reload()
-        if fleet is not None and (handler := fleet.requests.handler(op, args)) is not None:
-            return await handler()
-        if op in ("status", "volume"):
-            return await (self.status() if op == "status" else self._volume())
-        if op in self._instances.handlers:
-            return await self._instances.handle(op, args)
+        self._has_bucket = bool(self._group.state.medium.url)
+        self._bucket_read: asyncio.Future[BackupDocument | None] | None = None
         upgrade = RollingUpgrade(supervisor, self.status)
-        steps: dict[str, Callable[..., Awaitable[Any]]] = {
-            "upgrade": upgrade.begin,
-            "upgrade_plan": upgrade.plan,
-            "renew": upgrade.restart_process,
-            "reader_add": self._instances.add_reader,
-            "reader_remove": self._instances.remove_reader,
-        }
-        if op in steps:
-            return await steps[op](**args)
-        if op in _WRITER_OPS:
-            # These run without the supervisor's lock, so that they can't delay a failover.
-            writer = supervisor.writer()
-            if writer is None or writer.control is None:
-                raise ControlError("there is no writer now; try again")
-            answer = await writer.control.call(op, timeout_s=10, **args)
-            is_administrator = op == "set_password" and args["user"] == supervisor.config.admin_user
-            if is_administrator:  # `client`, `url` and `verify` log in with the stored password
-                supervisor.directory.save_password(args["password"], supervisor.root)
-            if (op == "reset_administrator" or is_administrator) and fleet is not None:
-                await fleet.requests.broadcast_password()
-            return answer
-        if op == "failover":
-            await supervisor.wait_for_warm_target(args.get("target"))
-        async with supervisor.exclusive():
-            if op == "failover":
-                return await supervisor.fail_over(args.get("target"))
-            if op == "found":
-                return self._enable_multi_node(args)
-        if op in ("machines", "machine_remove", "region_switch", "region_promote"):
-            raise ControlError("this cluster has one machine; `aurora-mysql machine add --address IP` lets others join")
-        raise ControlError(f"unknown request {op!r}")
+        self._handlers = Handlers(
+            SupervisorRpc.status.bind(self.status),
+            SupervisorRpc.volume.bind(self._volume),
+            SupervisorRpc.routes.bind(supervisor.router.wait_for_routes),
+            SupervisorRpc.measure.bind(self._measure),
+            SupervisorRpc.load.bind(self._summarize_load),
+            SupervisorRpc.claim_bucket.bind(self._claim_bucket),
+            SupervisorRpc.failover.bind(self._fail_over),
+            SupervisorRpc.found.bind(self._enable_multi_node),
+            SupervisorRpc.reader_add.bind(self._instances.add_reader),
+            SupervisorRpc.reader_remove.bind(self._instances.remove_reader),
+            SupervisorRpc.upgrade.bind(upgrade.begin),
+            SupervisorRpc.upgrade_plan.bind(upgrade.plan),
+            SupervisorRpc.renew.bind(upgrade.restart_process),
+            SettingsRpc.reload_settings.bind(supervisor.managed.reload),
+        )
+
+    def serves(self, request: Request[object]) -> bool:
+        """Return whether a supervisor without other machines has a handler for the request."""
+        return (
+            request.op in self._handlers or request.op in self._instances.handlers or request.is_for(*_WRITER_METHODS)
+        )
+
+    async def handle(self, request: Request[R]) -> R:
+        fleet = self._supervisor.fleet
+        if fleet is not None and fleet.requests.serves(request):
+            return await fleet.requests.handle(request)
+        if not self.serves(request):
+            await self._refuse(request)
+        if request.op in self._instances.handlers:
+            return await self._instances.handle(request)
+        if request.is_for(*_WRITER_METHODS):
+            return await self._pass_to_writer(request)
+        return await self._handlers.handle(request)
+
+    async def _refuse(self, request: Request[object]) -> NoReturn:
+        async with self._group.exclusive():  # a cluster that is stopping or suspended gives that as the reason
+            rpc = MachinesRpc
+            if request.is_for(rpc.machines, rpc.machine_remove, rpc.region_switch, rpc.region_promote):
+                raise ControlError(
+                    "this cluster has one machine; `aurora-mysql machine add --address IP` lets others join"
+                )
+            raise ControlError(f"unknown request {request.op!r}")
+
+    async def _pass_to_writer(self, request: Request[R]) -> R:
+        """Have the local writer serve a request. This doesn't take the lock, so that it can't delay a failover."""
+        group, fleet, writer = self._group, self._supervisor.fleet, self._group.writer()
+        if writer is None or writer.control is None:
+            raise ControlError("there is no writer now; try again")
+        answer = await writer.control.call(request, timeout_s=10)
+        is_administrator = request.is_for(WriterRpc.set_password) and request.args["user"] == group.config.admin_user
+        if is_administrator:  # `client`, `url` and `verify` log in with the stored password
+            group.directory.save_password(str(request.args["password"]), group.root)
+        if (request.is_for(WriterRpc.reset_administrator) or is_administrator) and fleet is not None:
+            await fleet.requests.broadcast_password()
+        return answer
+
+    async def _measure(self, local: bool = False) -> dict[str, Measurement]:
+        fleet = self._supervisor.fleet
+        peers = () if fleet is None or local else fleet.state.peers.values()
+        return await measure_instances(self._group.members.values(), peers)
+
+    async def _summarize_load(self, selection: SelectionFields, local: bool = False) -> SummaryMessage:
+        fleet, histories = self._supervisor.fleet, Histories(self._group.directory.load_histories, self._group.root)
+        machines = {} if fleet is None or local else dict(fleet.state.peers)
+        return await summarize_machines(histories, machines, Selection(*selection))
+
+    async def _fail_over(self, target: str | None = None) -> FailoverResult:
+        await self._supervisor.roles.wait_for_warm_target(target)
+        async with self._group.exclusive():
+            return await self._supervisor.roles.fail_over(target)
 
     async def _claim_bucket(self, backend: str, local: bool = False) -> bool:
         """Claim a bucket on every machine, to find one that can't use it before the backups move there."""
         supervisor, bucket = self._supervisor, ChunkBackend.from_json(backend)
         try:
-            check_backup_bucket(supervisor.config, bucket)
-            await asyncio.to_thread(bucket.claim, supervisor.state.cluster_id)
+            check_backup_bucket(self._group.config, bucket)
+            await asyncio.to_thread(bucket.claim, self._group.state.cluster_id)
         except ConfigError as error:
             raise ControlError(f"the cluster can't use the bucket: {error}") from error
         self._has_bucket = True
-        for name, peer in () if supervisor.fleet is None or local else list(supervisor.fleet.peers.items()):
+        for name, peer in () if supervisor.fleet is None or local else list(supervisor.fleet.state.peers.items()):
             try:
-                await peer.call("claim_bucket", _CLAIM_TIMEOUT_S, backend=backend, local=True)
+                await peer.call(SupervisorRpc.claim_bucket(backend=backend, local=True), _CLAIM_TIMEOUT_S)
             except ControlError as error:
                 raise ControlError(f"{name}: {error}") from error
         return True
 
-    def _enable_multi_node(self, node_options: dict[str, str]) -> bool:
+    async def _enable_multi_node(self, address: str, name: str = "", zone: str = "", region: str = "") -> bool:
+        async with self._group.exclusive():
+            self._become_first_node(NodeOptions(address, name, zone, region))
+        return True
+
+    def _become_first_node(self, options: NodeOptions) -> None:
         supervisor = self._supervisor
         if supervisor.fleet is not None:
-            machine = supervisor.fleet.node_dir.own_machine
-            if any(value and value != getattr(machine, key) for key, value in node_options.items()):
+            machine = supervisor.fleet.state.node_dir.own_machine
+            if any(value and value != getattr(machine, key) for key, value in asdict(options).items()):
                 raise ControlError(
                     f"this machine is already {machine.name} at {machine.address}, which can't be changed;"
                     " pass a new machine's options when it joins"
                 )
-        elif not node_options["address"]:
+        elif not options.address:
             raise ControlError("specify --address: the address at which other machines reach this one")
         else:
-            bootstrap_first_node(supervisor.config, supervisor.directory, supervisor.state, NodeOptions(**node_options))
+            bootstrap_first_node(self._group.config, supervisor.directory, self._group.state, options)
             supervisor.join_fleet()
-        return True
 
-    async def _volume(self) -> Any:
-        writer = self._supervisor.writer()
+    async def _volume(self) -> VolumeDocument | None:
+        writer = self._group.writer()
         if writer is None or writer.control is None:
             return None
-        return await writer.control.call("volume_status", timeout_s=5)
+        return await writer.control.call(InstanceRpc.volume_status(), timeout_s=5)
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self) -> StatusDocument:
         """Return the document that `aurora-mysql status --json` prints."""
         supervisor, volume = self._supervisor, None
         with contextlib.suppress(ControlError):  # the instance states show the reason
-            volume = await self.handle("volume", {})
-        router = await fetch_router_status(supervisor.directory) if supervisor.state.routing_port else None
+            volume = await self.handle(SupervisorRpc.volume())
+        router = await fetch_router_status(supervisor.directory) if self._group.state.routing_port else None
         metrics_ports = {
-            m.id: m.heartbeat["metrics_port"] for m in supervisor.members.values() if "metrics_port" in m.heartbeat
+            m.id: m.heartbeat["metrics_port"] for m in self._group.members.values() if "metrics_port" in m.heartbeat
         }
-        document = {
+        document: StatusDocument = {
             "supervisor": True,
-            "endpoints": list_endpoints(supervisor.config, supervisor.state, metrics_ports),
-            "instances": [{**m.status(), "zone": assign_zone(m.id)} for m in supervisor.members.values()],
+            "endpoints": list_endpoints(self._group.config, self._group.state, metrics_ports),
+            "instances": [{**m.status(), "zone": assign_zone(m.id)} for m in self._group.members.values()],
             "router": router,
             "volume": volume,
             "backup": None if supervisor.suspended else await self._fetch_backup_status(volume),
@@ -156,26 +179,27 @@ class Requests:
         }
         return document if supervisor.fleet is None else await supervisor.fleet.requests.merge_status(document)
 
-    async def _fetch_backup_status(self, volume: Any) -> dict[str, Any] | None:
+    async def _fetch_backup_status(self, volume: VolumeDocument | None) -> BackupDocument | None:
         """Return the `backup` object, or None. A bucket that hangs takes one thread, and delays the status little."""
-        if not (self._has_bucket or (volume or {}).get("archive", {}).get("url")):
+        archive = None if volume is None else volume.get("archive")
+        if not (self._has_bucket or (archive is not None and archive["url"])):
             return await asyncio.to_thread(self._backup_status, volume)
         if self._bucket_read is None or self._bucket_read.done():
             self._bucket_read = asyncio.ensure_future(asyncio.to_thread(self._backup_status, volume))
         done, _ = await asyncio.wait([self._bucket_read], timeout=_BUCKET_STATUS_TIMEOUT_S)
         return done.pop().result() if done else None
 
-    def _backup_status(self, volume: Any) -> dict[str, Any] | None:
+    def _backup_status(self, volume: VolumeDocument | None) -> BackupDocument | None:
         vdl = None if volume is None else int(volume["vdl"])
         past = BackupHistory(
             self._supervisor.directory.root,
-            self._supervisor.state.cluster_id,
+            self._group.state.cluster_id,
             vdl,
-            self._supervisor.state.medium,
-            self._supervisor.root,
+            self._group.state.medium,
+            self._group.root,
         )
         try:
-            config = apply_backup_windows(self._supervisor.config, self._supervisor.backup_settings)
+            config = apply_backup_windows(self._group.config, self._supervisor.backup_settings)
             return backup_status(past, config.backup_retention_s, config.backtrack_window_s)
         except StorageError as error:
             log.warning("failed to determine the backup window: %s", error)

@@ -6,8 +6,8 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any
 
+from aurora_mysql.cluster.process.status_document import EncryptionStatus
 from aurora_mysql.cluster.state.cluster_key import open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
@@ -75,7 +75,7 @@ class KeyMonitor:
             log.warning("%s", reason)
         self.reason = reason
 
-    def document(self) -> dict[str, Any]:
+    def document(self) -> EncryptionStatus:
         """Return the `encryption` object of `aurora-mysql status`."""
         try:
             key = open_keyrings(self._directory).newest(self._state.root_key_id).key

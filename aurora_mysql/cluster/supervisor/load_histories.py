@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.load_history.history_file import DAMAGED_SUFFIX, list_instances, list_parts, locate_file
 from aurora_mysql.load_history.summary import Histories, Selection, SummaryMessage
@@ -26,7 +27,7 @@ async def summarize_machines(histories: Histories, peers: Mapping[str, Peer], se
 
     async def add_peer(name: str, peer: Peer) -> None:
         try:
-            summary.add_message(await peer.call("load", _PEER_TIMEOUT_S, selection=selection, local=True))
+            summary.add_message(await peer.call(SupervisorRpc.load(selection=selection, local=True), _PEER_TIMEOUT_S))
         except ControlError as error:
             summary.problems[name] = str(error)
 

@@ -10,8 +10,10 @@ from collections.abc import Iterable
 
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
-from aurora_mysql.cluster.process.measurement import Measurement
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
+from aurora_mysql.cluster.process.measurement import InstanceCounters, Measurement
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.util.system_memory import available_bytes
 
 log = logging.getLogger(__name__)
@@ -30,26 +32,36 @@ async def measure_instances(members: Iterable[InstanceHandle], peers: Iterable[P
 
 
 async def _measure_member(member: InstanceHandle, free_bytes: int) -> dict[str, Measurement]:
-    process, reported = member.process, {}
+    process = member.process
+    reported: InstanceCounters = {}
     if member.control is not None and member.is_responsive:
         try:
-            reported = await member.control.call("measure", timeout_s=_INSTANCE_TIMEOUT_S)
+            reported = await member.control.call(InstanceRpc.measure(), timeout_s=_INSTANCE_TIMEOUT_S)
         except ControlError as error:
             log.debug("%s did not report its counters: %s", member.id, error)
     usage = None if process is None or process is not member.process else process.read_usage()
     if usage is None:
         return {}
     status = member.status()
-    measurement = {key: status[key] for key in ("pid", "role", "state", "lag_ms")}
-    measurement |= {"clock_s": time.monotonic(), "cpu_s": usage[0], "memory_bytes": usage[1]}
     if "vcpus" in reported:
         reported["vcpus"] = min(reported["vcpus"], len(os.sched_getaffinity(0)))
-    return {member.id: {**measurement, "free_memory_bytes": free_bytes, **reported}}
+    measurement: Measurement = {
+        "pid": status["pid"],
+        "role": status["role"],
+        "state": status["state"],
+        "lag_ms": status["lag_ms"],
+        "clock_s": time.monotonic(),
+        "cpu_s": usage[0],
+        "memory_bytes": usage[1],
+        "free_memory_bytes": free_bytes,
+        **reported,
+    }
+    return {member.id: measurement}
 
 
 async def _measure_peer(peer: Peer) -> dict[str, Measurement]:
     try:
-        return dict(await peer.call("measure", _PEER_TIMEOUT_S, local=True))
+        return await peer.call(SupervisorRpc.measure(local=True), _PEER_TIMEOUT_S)
     except ControlError as error:
         log.debug("a machine did not report its measurements: %s", error)
         return {}

@@ -92,7 +92,12 @@ class PausedCluster:
         if b"\n" not in line:
             self._resume("a long request")
         request, status = json.loads(line.partition(b"\n")[0]), self._state.status
-        results = {"status": status, "volume": status["volume"], "measure": {}, "reload_settings": True}
+        results: dict[str, object] = {
+            "status": status,
+            "volume": status["volume"],
+            "measure": {},
+            "reload_settings": True,
+        }
         if request["op"] not in results:
             self._resume(f"the request {request['op']}")
         self._unread.discard(connection)

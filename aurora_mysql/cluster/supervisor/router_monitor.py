@@ -7,7 +7,6 @@ import contextlib
 import logging
 import time
 from collections.abc import Callable
-from typing import Any
 
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.child_process import InstanceProcess
@@ -17,7 +16,7 @@ from aurora_mysql.cluster.router.registry import ROUTES_WAIT_S, stop_routers
 from aurora_mysql.cluster.state.data_dir import ROUTER
 from aurora_mysql.cluster.state.routing_port import choose_routing_port
 from aurora_mysql.errors import ConfigError
-from aurora_mysql.session.routing.routes import Routes
+from aurora_mysql.session.routing.routes import Routes, RoutesDocument
 
 log = logging.getLogger(__name__)
 
@@ -68,10 +67,10 @@ class RouterMonitor:
             self._routes_changed.set()
             self._routes_changed = asyncio.Event()
 
-    async def wait_for_routes(self, pid: int, applied: dict[str, Any] | None, **unknown_arguments: Any) -> Any:
+    async def wait_for_routes(self, pid: int, applied: RoutesDocument | None) -> RoutesDocument | None:
         """Answer a router's long poll once the routes differ from those that it has `applied`, or after a timeout.
 
-        The parameter names are part of the control protocol. The answer is None until routes have been published.
+        The answer is None until routes have been published.
         """
         known = None if applied is None else Routes.from_json(applied)
         if self._process is not None and self._process.pid == pid:

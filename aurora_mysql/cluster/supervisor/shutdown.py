@@ -10,6 +10,7 @@ import time
 from collections.abc import Sequence
 
 from aurora_mysql.cluster.fleet.sidecars import SIDECARS
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.router.registry import list_routers, stop_routers
@@ -36,7 +37,9 @@ async def stop_cluster(directory: DataDir, timeout_s: float) -> None:
     """Stop one cluster gracefully: the supervisor, then any remaining processes. Raises ControlError on timeout."""
     await _terminate(directory, ["supervisor"], timeout_s)
     running = _filter_running(directory, _list_instances(directory))
-    roles = {name: (await try_call_process(directory, name, "status") or {}).get("role") for name in running}
+    roles = {
+        name: (await try_call_process(directory, name, InstanceRpc.status()) or {}).get("role") for name in running
+    }
     await _terminate(directory, [name for name in running if roles[name] != "writer"], timeout_s)
     await _terminate(directory, [name for name in running if roles[name] == "writer"], timeout_s)
     await stop_routers(directory)

@@ -12,12 +12,16 @@ import contextlib
 import sys
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Protocol
 
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY, STORAGE
 from aurora_mysql.cluster.members.failover import choose_writer
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
+from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.status_document import StatusDocument
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.data_dir import ROUTER
 from aurora_mysql.cluster.state.manager_dir import MANAGER
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
@@ -32,8 +36,8 @@ _POLL_S = 0.05
 class RollingUpgrade:
     """The supervisor's side of a rolling upgrade. Methods raise ControlError."""
 
-    def __init__(self, supervisor: Supervisor, get_status: Callable[[], Awaitable[dict[str, Any]]]) -> None:
-        self._supervisor, self._get_status = supervisor, get_status
+    def __init__(self, supervisor: Supervisor, get_status: Callable[[], Awaitable[StatusDocument]]) -> None:
+        self._supervisor, self._group, self._get_status = supervisor, supervisor.group, get_status
 
     async def begin(self, prefix: str) -> bool:
         """Make the supervisor re-execute itself. `prefix` is the installation of the requesting command."""
@@ -43,7 +47,7 @@ class RollingUpgrade:
             )
         if problems := await self._find_health_problems():
             raise ControlError(f"{problems}: a rolling upgrade requires a healthy cluster")
-        async with self._supervisor.exclusive():
+        async with self._group.exclusive():
             self._supervisor.should_reexec = True
         return True
 
@@ -52,30 +56,30 @@ class RollingUpgrade:
         supervisor = self._supervisor
         if supervisor.should_reexec or not supervisor.ready.is_set():
             raise ControlError("the supervisor is restarting")
-        supervisor.prepare_forks()
-        instances = sorted(supervisor.members.values(), key=lambda member: member.is_writer)
+        self._group.prepare_forks()
+        instances = sorted(self._group.members.values(), key=lambda member: member.is_writer)
         sidecars = () if supervisor.fleet is None else (STORAGE, GATEWAY)
-        router = (ROUTER,) if supervisor.state.routing_port else ()
-        manager = (MANAGER,) if supervisor.directory.find_process(MANAGER) and supervisor.config.manager else ()
+        router = (ROUTER,) if self._group.state.routing_port else ()
+        manager = (MANAGER,) if supervisor.directory.find_process(MANAGER) and self._group.config.manager else ()
         return [*sidecars, *router, *(member.id for member in instances), *manager]
 
     async def restart_process(self, name: str) -> bool:
         """Restart one process, and return when the cluster is healthy again."""
         supervisor, fleet = self._supervisor, self._supervisor.fleet
-        if name in supervisor.members and supervisor.members[name].is_writer:
-            await supervisor.wait_for_warm_target(self._choose_successor())
+        if name in self._group.members and self._group.members[name].is_writer:
+            await supervisor.roles.wait_for_warm_target(self._choose_successor())
         if fleet is not None and name in (STORAGE, GATEWAY):
             await fleet.prepare_sidecar(name)
         old_process = supervisor.directory.find_process(name)
-        async with supervisor.exclusive():
-            if name in supervisor.members:
-                await self._retire(supervisor.members[name])
+        async with self._group.exclusive():
+            if name in self._group.members:
+                await self._retire(self._group.members[name])
             elif name == MANAGER:
                 await supervisor.manager.restart()
             elif name == ROUTER:
                 supervisor.router.replace()
             elif fleet is not None and name in (STORAGE, GATEWAY):
-                await (fleet.retire_gateway() if name == GATEWAY else fleet.restart_sidecar(name))
+                await (fleet.routing.retire_gateway() if name == GATEWAY else fleet.restart_sidecar(name))
             else:
                 raise ControlError(f"there is no {name} any more")
 
@@ -86,12 +90,12 @@ class RollingUpgrade:
                 else await self._find_health_problems()
             )
 
-        await _wait_until_clear(find_problems, lambda: any(one.is_overdue for one in supervisor.members.values()))
+        await _wait_until_clear(find_problems, lambda: any(one.is_overdue for one in self._group.members.values()))
         return True
 
     def _choose_successor(self) -> str | None:
         """Return the best reader of this machine, which runs the new release, or None if there is none."""
-        members = self._supervisor.members.values()
+        members = self._group.members.values()
         return choose_writer([member.candidate() for member in members if member.available and not member.is_writer])
 
     async def _retire(self, member: InstanceHandle) -> None:
@@ -99,21 +103,21 @@ class RollingUpgrade:
         control, process = member.control, member.process
         if control is None or process is None:
             return  # it has already exited, and restarts with the new release
-        await control.call("carry_sessions")
+        await control.call(InstanceRpc.carry_sessions())
         member.follows_upgrade = True
         successor = self._choose_successor()
-        if member.is_writer and (successor or (fleet is not None and fleet.other_readers())):
-            await supervisor.fail_over(successor)
+        if member.is_writer and (successor or (fleet is not None and fleet.state.other_readers())):
+            await supervisor.roles.fail_over(successor)
         else:
             member.is_stepping_down = True
-            supervisor.wake()
-            await supervisor.assign()  # another instance must take over its endpoints first
-            await control.call("stop")
+            self._group.wake()
+            await supervisor.endpoints.assign()  # another instance must take over its endpoints first
+            await control.call(InstanceRpc.stop())
 
         async def check_stopped() -> str:
             return (
                 f"{member.id} does not stop"
-                if (supervisor.directory.find_process(member.id) or {}).get("pid") == process.pid
+                if (found := supervisor.directory.find_process(member.id)) is not None and found["pid"] == process.pid
                 else ""
             )
 
@@ -124,14 +128,16 @@ class RollingUpgrade:
         status = await self._get_status()
         if status["volume"] is None:
             return "there is no writer"
-        machines = status.get("machines", {"list": (), "etcd": "ok"})
+        machines = status["machines"]["list"] if "machines" in status else []
         problems = [f"{one['id']} is {one['state']}" for one in status["instances"] if one["state"] != "available"]
         problems += [
             f"copy {one['id']} is {one['state']}" for one in status["volume"]["copies"] if one["state"] != "ok"
         ]
-        problems += [f"{one['name']}: {one['state']}" for one in machines["list"] if one["state"] != "ok"]
+        problems += [f"{one['name']}: {one['state']}" for one in machines if one["state"] != "ok"]
         problems += (
-            [] if self._supervisor.fleet is None or self._supervisor.fleet.is_routed else ["the gateway is not ready"]
+            []
+            if self._supervisor.fleet is None or self._supervisor.fleet.routing.is_routed
+            else ["the gateway is not ready"]
         )
         problems += [] if self._supervisor.router.is_ready else ["the router is not ready"]
         return ", ".join(problems)
@@ -149,17 +155,21 @@ async def _wait_until_clear(
         await asyncio.sleep(_POLL_S)
 
 
-def upgrade(ask: Callable[..., Any], output: Callable[[str], None]) -> None:
+class _Ask(Protocol):
+    def __call__(self, request: Request[R], /, *, timeout_s: float = ...) -> R: ...
+
+
+def upgrade(ask: _Ask, output: Callable[[str], None]) -> None:
     """Drive a rolling upgrade from the command line. `ask` sends a request to the supervisor. Raises ControlError."""
-    ask("upgrade", prefix=sys.prefix)
+    ask(SupervisorRpc.upgrade(prefix=sys.prefix))
     deadline_s, names = time.monotonic() + RESTART_TIMEOUT_S, None
     while names is None:
         if time.monotonic() > deadline_s:
             raise ControlError("the new supervisor did not start (see its log); the instances are still serving")
         time.sleep(_POLL_S)
         with contextlib.suppress(ControlError):  # the new supervisor is not ready yet
-            names = ask("upgrade_plan")
+            names = ask(SupervisorRpc.upgrade_plan())
     output("supervisor restarted")
     for name in names:
-        ask("renew", timeout_s=_BUILD_TIMEOUT_S, name=name)
+        ask(SupervisorRpc.renew(name=name), timeout_s=_BUILD_TIMEOUT_S)
         output(f"{name} restarted")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
-from typing import Any
+from dataclasses import dataclass
+from typing import TypedDict
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,6 +15,19 @@ class Target:
     machine: str = ""
 
 
+class TargetDocument(TypedDict):
+    id: str
+    port: int
+    machine: str
+
+
+class RoutesDocument(TypedDict):
+    """The form of :class:`Routes` that the supervisor sends. The keys are part of the control protocol."""
+
+    writer: TargetDocument | None
+    readers: list[TargetDocument]
+
+
 @dataclass(frozen=True, slots=True)
 class Routes:
     """The current writer, if there is one, and the readers that should get reads."""
@@ -22,19 +35,22 @@ class Routes:
     writer: Target | None = None
     readers: tuple[Target, ...] = ()
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the form that the supervisor sends. The field names are part of the control protocol."""
+    def to_json(self) -> RoutesDocument:
         return {
-            "writer": None if self.writer is None else asdict(self.writer),
-            "readers": [asdict(reader) for reader in self.readers],
+            "writer": None if self.writer is None else _write_target(self.writer),
+            "readers": [_write_target(reader) for reader in self.readers],
         }
 
     @classmethod
-    def from_json(cls, document: dict[str, Any]) -> Routes:
+    def from_json(cls, document: RoutesDocument) -> Routes:
         """Read :meth:`to_json`'s form, ignoring fields that a later release has added."""
         writer = document["writer"]
         return cls(None if writer is None else _read_target(writer), tuple(map(_read_target, document["readers"])))
 
 
-def _read_target(fields: dict[str, Any]) -> Target:
+def _read_target(fields: TargetDocument) -> Target:
     return Target(fields["id"], fields["port"], fields["machine"])
+
+
+def _write_target(target: Target) -> TargetDocument:
+    return {"id": target.id, "port": target.port, "machine": target.machine}

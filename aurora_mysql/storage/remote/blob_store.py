@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from aurora_mysql.storage.chunks.blob_store import BlobStore
+from aurora_mysql.storage.remote.methods import BlobRpc, address_zone
 from aurora_mysql.storage.remote.wire import Link, call_remote
 
 #: The maximum number of names in one response.
@@ -23,21 +24,20 @@ class RemoteBlobStore:
         return f"{self._zone} on {self._machine}"
 
     def read(self, name: str) -> bytes | None:
-        data: bytes | None = call_remote(self._link, "place", self._zone, "read", name)
-        return data
+        return call_remote(self._link, address_zone(self._zone, BlobRpc.read(name)))
 
     def has(self, name: str) -> bool:
-        return bool(call_remote(self._link, "place", self._zone, "has", name))
+        return call_remote(self._link, address_zone(self._zone, BlobRpc.has(name)))
 
     def write(self, name: str, data: bytes) -> None:
-        call_remote(self._link, "place", self._zone, "write", name, data)
+        call_remote(self._link, address_zone(self._zone, BlobRpc.write(name, data)))
 
     def remove(self, name: str) -> None:
-        call_remote(self._link, "place", self._zone, "remove", name)
+        call_remote(self._link, address_zone(self._zone, BlobRpc.remove(name)))
 
     def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
         while True:
-            names = call_remote(self._link, "place", self._zone, "names", prefix, after)
+            names = call_remote(self._link, address_zone(self._zone, BlobRpc.names(prefix, after)))
             yield from names
             if len(names) < NAMES_PER_PAGE:
                 return

@@ -1,4 +1,4 @@
-"""Serve this machine's copies and leases to other machines (copy.py is the client).
+"""Serve this machine's copies and leases to other machines (remote_copy.py is the client).
 
 All disk access, locking and time go through `Disk` and `Runtime`, so that the simulator can run this code.
 """
@@ -10,8 +10,9 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.copies.copy_directory import check_fence
@@ -23,44 +24,19 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, cached_path
 from aurora_mysql.storage.remote.copy_appender import CopyAppender
 from aurora_mysql.storage.remote.lease_record import LEASE_S, MAX_LEASE_S, LeaseRecord
+from aurora_mysql.storage.remote.methods import CopyAddress, CopyRpc, R, RecordFields
 
 #: Limits of one response: bytes for `read`, batches for `scrub`.
 _PAGE_BYTES, _SCRUB_STEPS = 4 << 20, 64
 #: The number of clients per copy whose generation is tracked. Only clients with a failed request have one.
 _MAX_CLIENTS = 256
-#: The keys of both tables are the wire protocol, which machines of other releases use too. Never rename them.
-_READS: dict[str, Callable[..., Any]] = {
-    "check_identity": LocalCopy.check_identity,
-    "is_complete": LocalCopy.is_complete,
-    "read_fence": LocalCopy.read_fence,
-    "read_history": LocalCopy.read_history,
-    "describe": LocalCopy.describe,
-    "segments": LocalCopy.segments,
-    "room": LocalCopy.disk_usage,
-    "segment_sizes": LocalCopy.segment_sizes,
-    "extent": LocalCopy.scan_extent,
-    "named_vdl": LocalCopy.recorded_vdl,
-    "needed_from": LocalCopy.truncation_lsn,
-    "shortened_to": LocalCopy.tail_start_lsn,
-    "probe": LocalCopy.probe,
-}
-_CHANGES: dict[str, Callable[..., Any]] = {
-    "prepare": LocalCopy.prepare,
-    "mark_complete": LocalCopy.mark_complete,
-    "raise_fence": LocalCopy.raise_fence,
-    "write_history": LocalCopy.write_history,
-    "remove_below": LocalCopy.remove_below,
-    "shorten": LocalCopy.trim_to_tail,
-    "note_shortened": LocalCopy.record_tail_start,
-    "remove_void": LocalCopy.remove_void,
-}
 
 
 @dataclass(slots=True)
 class _ServedCopy:
     """The server state of one copy. Requests that change the copy hold `lock`."""
 
-    lock: AbstractContextManager[Any]
+    lock: AbstractContextManager[object]
     generations: dict[bytes, int] = field(default_factory=dict)
     appender: CopyAppender | None = None
 
@@ -80,7 +56,7 @@ class _ServedCopy:
         if end is not None:
             end.close()
 
-    def with_appender(self, fence: Fence, work: Callable[[CopyAppender], Any]) -> Any:
+    def with_appender(self, fence: Fence, work: Callable[[CopyAppender], R]) -> R:
         if self.appender is None or self.appender.fence != fence:
             raise StorageError("this writer has no open segment here")
         try:
@@ -105,26 +81,27 @@ class CopyService:
     def serve(
         self,
         scrubs: dict[str, Iterator[int]],
-        address: tuple[int, str, str, str | None, bytes],
+        address: CopyAddress,
         generation: int,
         method: str,
-        arguments: Sequence[Any],
-    ) -> Any:
+        arguments: Sequence[object],
+    ) -> object:
         """Execute one request of a RemoteCopy. `scrubs` are the scrubs in progress on its connection."""
         number, az, path, cluster_id, client = address
         copy = LocalCopy(CopyLayout(number, az, cached_path(self._root, path)), cluster_id, self._disk)
         with self._lock:
             served = self._served.get(path) or self._served.setdefault(path, _ServedCopy(self._runtime.lock()))
-        if method not in _READS and method not in ("read", "scrub"):
+        if method not in _READS and method != CopyRpc.scrub.name:
             with served.lock:
                 served.admit(client, generation)
                 return _apply_change(served, copy, method, arguments)
         if generation > served.generations.get(client, 0):
             with served.lock:  # an abandoned request either finishes first or never starts
                 served.admit(client, generation)
-        if method == "scrub":
-            return list(itertools.islice(scrubs.setdefault(path, copy.scrub(*arguments)), _SCRUB_STEPS))
-        return _read_page(copy, *arguments) if method == "read" else _READS[method](copy, *arguments)
+        if method in _READS:
+            return _READS[method](copy, *arguments)
+        _, scrub = CopyRpc.scrub.bind(partial(_continue_scrub, scrubs, path, copy))
+        return scrub(*arguments)
 
     def release(self, path: str) -> None:
         """Close the copy at `path`, which has left the membership and is about to be deleted."""
@@ -189,27 +166,45 @@ class CopyService:
         return self._runtime.now_s() - self._last_grant_s
 
 
-def _apply_change(served: _ServedCopy, copy: LocalCopy, method: str, arguments: Sequence[Any]) -> Any:
-    if method == "append":
-        return served.with_appender(arguments[0], lambda end: end.append(*arguments[1:]))
-    if method == "check_end":
-        check_fence(copy, arguments[0])
-        return served.with_appender(arguments[0], CopyAppender.check)
-    if method == "begin":
-        check_fence(copy, arguments[0])  # an earlier writer must not replace the current writer's appender
-        served.close()
-        served.appender = CopyAppender(copy, *arguments)
-        return None
-    if method == "format":
-        return copy.format(*arguments[:3], refilling_for=arguments[3])
+class _Appends(NamedTuple):
+    """The handlers of the requests that use a copy's appender. The caller holds the copy's lock."""
+
+    served: _ServedCopy
+    copy: LocalCopy
+
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> None:
+        check_fence(self.copy, fence)  # an earlier writer must not replace the current writer's appender
+        self.served.close()
+        self.served.appender = CopyAppender(self.copy, fence, history, start_lsn, segment_bytes)
+
+    def append(self, fence: Fence, first_lsn: int, last_lsn: int, header: bytes, body: bytes) -> int:
+        return self.served.with_appender(fence, lambda end: end.append(first_lsn, last_lsn, header, body))
+
+    def check_end(self, fence: Fence) -> None:
+        check_fence(self.copy, fence)
+        self.served.with_appender(fence, CopyAppender.check)
+
+
+def _apply_change(served: _ServedCopy, copy: LocalCopy, method: str, arguments: Sequence[object]) -> object:
+    if method in _APPENDS:
+        return _APPENDS[method](_Appends(served, copy), *arguments)
     if method not in _CHANGES:
         raise StorageError(f"this release knows no request {method!r}")
     return _CHANGES[method](copy, *arguments)
 
 
-def _read_page(
-    copy: LocalCopy, history: EpochHistory, from_lsn: int, to_lsn: int
-) -> list[tuple[int, int, bool, bytes]]:
+def _format(copy: LocalCopy, cluster_id: str, history: EpochHistory, fence: Fence, refilling_for: int | None) -> None:
+    copy.format(cluster_id, history, fence, refilling_for=refilling_for)
+
+
+def _continue_scrub(
+    scrubs: dict[str, Iterator[int]], path: str, copy: LocalCopy, history: EpochHistory, first_lsn: int, last_lsn: int
+) -> list[int]:
+    """Take the next steps of the scrub of `path`, which the connection's first request starts."""
+    return list(itertools.islice(scrubs.setdefault(path, copy.scrub(history, first_lsn, last_lsn)), _SCRUB_STEPS))
+
+
+def _read_page(copy: LocalCopy, history: EpochHistory, from_lsn: int, to_lsn: int) -> list[RecordFields]:
     """Return the first page of the range. An error after the first record is left for the next request."""
     page, size = [], 0
     try:
@@ -222,3 +217,44 @@ def _read_page(
         if not page:
             raise
     return page
+
+
+_READS = dict(
+    [
+        CopyRpc.check_identity.bind_unbound(LocalCopy.check_identity),
+        CopyRpc.is_complete.bind_unbound(LocalCopy.is_complete),
+        CopyRpc.read_fence.bind_unbound(LocalCopy.read_fence),
+        CopyRpc.read_history.bind_unbound(LocalCopy.read_history),
+        CopyRpc.describe.bind_unbound(LocalCopy.describe),
+        CopyRpc.segments.bind_unbound(LocalCopy.segments),
+        CopyRpc.room.bind_unbound(LocalCopy.disk_usage),
+        CopyRpc.segment_sizes.bind_unbound(LocalCopy.segment_sizes),
+        CopyRpc.extent.bind_unbound(LocalCopy.scan_extent),
+        CopyRpc.named_vdl.bind_unbound(LocalCopy.recorded_vdl),
+        CopyRpc.needed_from.bind_unbound(LocalCopy.truncation_lsn),
+        CopyRpc.shortened_to.bind_unbound(LocalCopy.tail_start_lsn),
+        CopyRpc.probe.bind_unbound(LocalCopy.probe),
+        CopyRpc.read.bind_unbound(_read_page),
+    ]
+)
+_CHANGES = dict(
+    [
+        CopyRpc.prepare.bind_unbound(LocalCopy.prepare),
+        CopyRpc.mark_complete.bind_unbound(LocalCopy.mark_complete),
+        CopyRpc.raise_fence.bind_unbound(LocalCopy.raise_fence),
+        CopyRpc.write_history.bind_unbound(LocalCopy.write_history),
+        CopyRpc.remove_below.bind_unbound(LocalCopy.remove_below),
+        CopyRpc.shorten.bind_unbound(LocalCopy.trim_to_tail),
+        CopyRpc.note_shortened.bind_unbound(LocalCopy.record_tail_start),
+        CopyRpc.remove_void.bind_unbound(LocalCopy.remove_void),
+        CopyRpc.format.bind_unbound(_format),
+    ]
+)
+
+_APPENDS = dict(
+    [
+        CopyRpc.begin.bind_unbound(_Appends.begin),
+        CopyRpc.append.bind_unbound(_Appends.append),
+        CopyRpc.check_end.bind_unbound(_Appends.check_end),
+    ]
+)

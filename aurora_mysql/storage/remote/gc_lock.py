@@ -15,7 +15,13 @@ from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.chunks.gc_lock import LockKind
 from aurora_mysql.storage.chunks.index import ReadIndex, refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint, decode_manifest, encode_manifest
-from aurora_mysql.storage.remote.wire import Connection, Link, call_remote, decode_response, encode_request
+from aurora_mysql.storage.remote.methods import Call, StorageRpc
+from aurora_mysql.storage.remote.wire import (
+    Connection,
+    Link,
+    call_remote,
+    call_with_timeout,
+)
 
 log = logging.getLogger(__name__)
 
@@ -28,19 +34,19 @@ class DistributedGcLock:
 
     @contextmanager
     def lock(self, kind: LockKind) -> Iterator[Callable[[], None]]:
-        with self._acquire(encode_request("lock", kind)) as connections:
+        with self._acquire(StorageRpc.lock(kind)) as connections:
             yield lambda: self._check(connections)
 
     @contextmanager
     def pin(self, state: Checkpoint) -> Iterator[None]:
-        with self._acquire(encode_request("pin", encode_manifest(state))):
+        with self._acquire(StorageRpc.pin(encode_manifest(state))):
             yield
 
     def pins(self, read_index: ReadIndex = refuse_read) -> list[Checkpoint]:
         by_machine = {}
         for machine in self._node_dir.roster.zone_owners():
             try:
-                by_machine[machine.name] = call_remote(self._link(machine.name), "pins")
+                by_machine[machine.name] = call_remote(self._link(machine.name), StorageRpc.pins())
             except OSError as error:
                 log.debug("the pins on %s are not known: %s", machine.name, error)
         self._require_majority(list(by_machine))
@@ -49,14 +55,14 @@ class DistributedGcLock:
         ]
 
     @contextmanager
-    def _acquire(self, message: bytes) -> Iterator[dict[str, Connection]]:
+    def _acquire(self, request: Call[None]) -> Iterator[dict[str, Connection]]:
         with ExitStack() as stack:
             connections = {}
             # A fixed lock order prevents deadlocks.
             for name in sorted(machine.name for machine in self._node_dir.roster.zone_owners()):
                 try:
                     connection = stack.enter_context(closing(self._link(name).connect()))
-                    decode_response(connection.exchange(message, None))
+                    call_with_timeout(connection, request, None)
                     connections[name] = connection
                 except OSError as error:
                     log.debug("failed to lock or pin on %s: %s", name, error)
@@ -66,7 +72,7 @@ class DistributedGcLock:
     def _check(self, connections: dict[str, Connection]) -> None:
         for name, connection in list(connections.items()):
             try:
-                call_remote(connection, "holds")
+                call_remote(connection, StorageRpc.holds())
             except OSError as error:
                 log.info("the lock on %s is lost: %s", name, error)
                 del connections[name]

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.copies.batch import Batch
@@ -19,6 +18,7 @@ from aurora_mysql.storage.io.disk import Disk
 from aurora_mysql.storage.io.faults import FaultyDisk
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record
+from aurora_mysql.storage.remote.methods import Call, CopyRpc, R, address_copy
 from aurora_mysql.storage.remote.wire import (
     Connection,
     Link,
@@ -47,103 +47,99 @@ class RemoteCopy:
         self._link = link
         self._generation = 0
 
-    def _call(self, method: str, *arguments: Any, on: Connection | None = None) -> Any:
+    def _call(self, call: Call[R], on: Connection | None = None) -> R:
         if self._faults is not None:
             self._faults.inject(self.path)
         try:
-            return call_remote(on or self._link, "copy", self._address, self._generation, method, arguments)
+            return call_remote(on or self._link, address_copy(self._address, self._generation, call))
         except UnreachableError:
             self._generation += 1
             raise
 
     def prepare(self) -> None:
-        self._call("prepare")
+        self._call(CopyRpc.prepare())
 
     def format(self, cluster_id: str, history: EpochHistory, fence: Fence, *, refilling_for: int | None) -> None:
-        self._call("format", cluster_id, history, fence, refilling_for)
+        self._call(CopyRpc.format(cluster_id, history, fence, refilling_for))
 
     def check_identity(self) -> None:
-        self._call("check_identity")
+        self._call(CopyRpc.check_identity())
 
     def mark_complete(self, epoch: int) -> None:
-        self._call("mark_complete", epoch)
+        self._call(CopyRpc.mark_complete(epoch))
 
     def is_complete(self) -> bool:
-        return bool(self._call("is_complete"))
+        return self._call(CopyRpc.is_complete())
 
     def read_fence(self) -> Fence:
-        fence: Fence = self._call("read_fence")
-        return fence
+        return self._call(CopyRpc.read_fence())
 
     def raise_fence(self, fence: Fence) -> None:
-        self._call("raise_fence", fence)
+        self._call(CopyRpc.raise_fence(fence))
 
     def read_history(self) -> EpochHistory:
-        history: EpochHistory = self._call("read_history")
-        return history
+        return self._call(CopyRpc.read_history())
 
     def write_history(self, history: EpochHistory) -> None:
-        self._call("write_history", history)
+        self._call(CopyRpc.write_history(history))
 
     def describe(self) -> tuple[EpochHistory, bool]:
-        history, complete = self._call("describe")
-        return history, complete
+        return self._call(CopyRpc.describe())
 
     def segments(self, history: EpochHistory | None = None) -> list[SegmentName]:
-        return list(self._call("segments", history))
+        return list(self._call(CopyRpc.segments(history)))
 
     def disk_usage(self) -> tuple[int, int | None]:
         try:
-            used_bytes, free_bytes = self._call("room")
+            used_bytes, free_bytes = self._call(CopyRpc.room())
         except (OSError, StorageError):
             return 0, None  # the copy's state reports the failure
         return used_bytes, free_bytes
 
     def segment_sizes(self, history: EpochHistory | None = None) -> list[tuple[int, int]]:
-        return list(self._call("segment_sizes", history))
+        return list(self._call(CopyRpc.segment_sizes(history)))
 
     def scan_extent(self, history: EpochHistory) -> tuple[int, int, bool]:
-        scl, last_cpl, damaged = self._call("extent", history)
-        return scl, last_cpl, damaged
+        return self._call(CopyRpc.extent(history))
 
     def recorded_vdl(self, history: EpochHistory) -> int:
-        return int(self._call("named_vdl", history))
+        return self._call(CopyRpc.named_vdl(history))
 
     def scrub(self, history: EpochHistory, first_lsn: int, last_lsn: int) -> Iterator[int]:
         """Verify the records on the copy's own machine, and yield the sizes checked."""
         with contextlib.closing(self._link.connect()) as line:
-            while steps := self._call("scrub", history, first_lsn, last_lsn, on=line):
+            while steps := self._call(CopyRpc.scrub(history, first_lsn, last_lsn), on=line):
                 yield from steps
 
     def read(self, history: EpochHistory, from_lsn: int, to_lsn: int) -> Iterator[Record]:
-        while from_lsn <= to_lsn and (page := self._call("read", history, from_lsn, to_lsn)):
+        while from_lsn <= to_lsn and (page := self._call(CopyRpc.read(history, from_lsn, to_lsn))):
             yield from (Record(*fields) for fields in page)
             from_lsn = page[-1][0] + 1
 
     def truncation_lsn(self) -> int:
-        return int(self._call("needed_from"))
+        return self._call(CopyRpc.needed_from())
 
     def remove_below(self, lsn: int, history: EpochHistory) -> None:
-        self._call("remove_below", lsn, history)
+        self._call(CopyRpc.remove_below(lsn, history))
 
     def tail_start_lsn(self) -> int:
-        return int(self._call("shortened_to"))
+        return self._call(CopyRpc.shortened_to())
 
     def trim_to_tail(self, lsn: int, history: EpochHistory) -> None:
-        self._call("shorten", lsn, history)
+        self._call(CopyRpc.shorten(lsn, history))
 
     def record_tail_start(self, lsn: int) -> None:
-        self._call("note_shortened", lsn)
+        self._call(CopyRpc.note_shortened(lsn))
 
     def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence) -> None:
-        self._call("remove_void", history, above_lsn, fence)
+        self._call(CopyRpc.remove_void(history, above_lsn, fence))
 
     def probe(self) -> None:
-        self._call("probe")
+        self._call(CopyRpc.probe())
 
     def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> None:
         """Start a new segment for appends from `start_lsn` on."""
-        self._call("begin", fence, history, start_lsn, segment_bytes)
+        self._call(CopyRpc.begin(fence, history, start_lsn, segment_bytes))
 
     def open_pipeline(self) -> Pipeline:
         """Open a pipelined connection for :meth:`send` and :meth:`wait_appended`."""
@@ -153,8 +149,8 @@ class RemoteCopy:
         """Send a batch. The service writes it, syncs it and then checks the fence."""
         if self._faults is not None:
             self._faults.inject(self.path)
-        arguments = fence, batch.first_lsn, batch.last_lsn, *batch.encode_without_crc()
-        pipe.send(encode_request("copy", self._address, self._generation, "append", arguments))
+        call = CopyRpc.append(fence, batch.first_lsn, batch.last_lsn, *batch.encode_without_crc())
+        pipe.send(encode_request(address_copy(self._address, self._generation, call)))
 
     def wait_appended(self, pipe: Pipeline) -> int | None:
         """Wait for the oldest batch in flight. Return the free bytes in its segment, or None if interrupted.
@@ -172,4 +168,4 @@ class RemoteCopy:
 
     def check_appender(self, fence: Fence) -> None:
         """Check the fence and the current segment. Raises like :meth:`wait_appended`."""
-        self._call("check_end", fence)
+        self._call(CopyRpc.check_end(fence))

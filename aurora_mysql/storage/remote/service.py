@@ -7,8 +7,8 @@ import logging
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import Any
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.roster import ZONES
@@ -19,6 +19,7 @@ from aurora_mysql.storage.remote import wire
 from aurora_mysql.storage.remote.blob_store import NAMES_PER_PAGE
 from aurora_mysql.storage.remote.copy_service import CopyService
 from aurora_mysql.storage.remote.locator import get_locator
+from aurora_mysql.storage.remote.methods import BlobRpc, StorageRpc
 from aurora_mysql.util import path_checks
 
 log = logging.getLogger(__name__)
@@ -31,16 +32,31 @@ class StorageHandler:
     """Handles the requests of one connection. Its locks, pins and scrubs end with the connection."""
 
     def __init__(self, root: Path, copies: CopyService, find_manifest_format: Callable[[], int] = lambda: 0) -> None:
-        self._root, self._copies, self._find_manifest_format = root, copies, find_manifest_format
+        self._root, self._copies = root, copies
         self._scrubs: dict[str, Iterator[int]] = {}
         self._resources, self._gc_lock = ExitStack(), LocalGcLock(root / "volume")
+        self._methods = dict(
+            [
+                StorageRpc.copy.bind(partial(copies.serve, self._scrubs)),
+                StorageRpc.place.bind(self._serve_blob),
+                StorageRpc.attest.bind(copies.attest),
+                StorageRpc.lease.bind(copies.lease),
+                StorageRpc.resign.bind(copies.resign),
+                StorageRpc.lock.bind(self._lock),
+                StorageRpc.pin.bind(self._pin),
+                StorageRpc.pins.bind(self._list_pins),
+                StorageRpc.holds.bind(lambda: None),
+                StorageRpc.manifest_format.bind(find_manifest_format),
+                StorageRpc.discard.bind(self._discard),
+            ]
+        )
 
     def handle(self, request: bytes) -> bytes:
         try:
             method, arguments = wire.unpack(request)
-            if method == "copy":
-                return wire.encode_result(self._copies.serve(self._scrubs, *arguments))
-            return wire.encode_result(self._find_method(method)(*arguments))
+            if method not in self._methods:
+                raise StorageError(f"this release knows no request {method!r}")
+            return wire.encode_result(self._methods[method](*arguments))
         except (OSError, StorageError) as error:
             return wire.encode_error(error)
         except Exception as error:
@@ -50,40 +66,23 @@ class StorageHandler:
     def close(self) -> None:
         self._resources.close()
         self._scrubs.clear()
-
-    def _find_method(self, name: str) -> Callable[..., Any]:
-        gc_lock = self._gc_lock
-        # The keys are the wire protocol, which earlier releases speak too.
-        methods: dict[str, Callable[..., Any]] = {
-            "attest": self._copies.attest,
-            "lease": self._copies.lease,
-            "resign": self._copies.resign,
-            "place": self._serve_blob,
-            "lock": self._lock,
-            "pin": lambda state: self._resources.enter_context(gc_lock.pin(decode_manifest(state, "a pin"))),
-            "pins": lambda: [encode_manifest(state) for state in gc_lock.pins()],
-            "manifest_format": self._find_manifest_format,
-            "holds": lambda: None,
-            "discard": self._discard,
-        }
-        if name not in methods:
-            raise StorageError(f"this release knows no request {name!r}")
-        return methods[name]
+        self._methods.clear()  # they refer to this object
 
     def _lock(self, kind: LockKind) -> None:
         self._resources.enter_context(self._gc_lock.lock(kind))
 
-    def _serve_blob(self, zone: str, method: str, name: str, *more: Any) -> Any:
-        parts = PurePosixPath(name).parts
+    def _pin(self, manifest: bytes) -> None:
+        self._resources.enter_context(self._gc_lock.pin(decode_manifest(manifest, "a pin")))
+
+    def _list_pins(self) -> list[bytes]:
+        return [encode_manifest(state) for state in self._gc_lock.pins()]
+
+    def _serve_blob(self, zone: str, method: str, *arguments: object) -> object:
+        name = arguments[0]
+        parts = PurePosixPath(name).parts if isinstance(name, str) else ()
         if zone not in ZONES or not parts or parts[0] not in (*_ZONE_DIRECTORIES, "keyrings") or ".." in parts:
             raise StorageError(f"{zone}/{name} is not a valid object name")
-        store = LocalBlobStore(self._root / "volume" / zone)
-        if method == "names":
-            return list(itertools.islice(store.list_names(name, more[0]), NAMES_PER_PAGE))
-        methods: dict[str, Callable[..., Any]] = {
-            "read": store.read, "has": store.has, "write": store.write, "remove": store.remove,
-        }  # fmt: skip
-        return methods[method](name, *more)
+        return _BLOB_METHODS[method](LocalBlobStore(self._root / "volume" / zone), *arguments)
 
     def _discard(self, moves: int, member_ids: Sequence[int], below_id: int) -> None:
         """Delete replaced copies (ids below `below_id` and not in `member_ids`) and the data of moved zones.
@@ -109,3 +108,18 @@ def _remove_tree(path: Path) -> None:
         path.unlink()
     elif path_checks.exists(path):
         shutil.rmtree(path)
+
+
+def _list_page(store: LocalBlobStore, prefix: str, after: str) -> list[str]:
+    return list(itertools.islice(store.list_names(prefix, after), NAMES_PER_PAGE))
+
+
+_BLOB_METHODS = dict(
+    [
+        BlobRpc.read.bind_unbound(LocalBlobStore.read),
+        BlobRpc.has.bind_unbound(LocalBlobStore.has),
+        BlobRpc.write.bind_unbound(LocalBlobStore.write),
+        BlobRpc.remove.bind_unbound(LocalBlobStore.remove),
+        BlobRpc.names.bind_unbound(_list_page),
+    ]
+)

@@ -15,6 +15,7 @@ from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import Fence, decode_history, encode_history
 from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.quorum.epochs import EpochHistory
+from aurora_mysql.storage.remote.methods import Call, R
 
 _FENCE, _HISTORY, _SEGMENT = range(1, 4)
 #: Most specific first. These errors are sent by class name, so the classes must not be renamed.
@@ -72,16 +73,24 @@ class Link(Protocol):
     def open_pipeline(self) -> Pipeline: ...
 
 
-def encode_request(method: str, *arguments: Any) -> bytes:
-    return pack((method, arguments))
+def encode_request(call: Call[object]) -> bytes:
+    return pack((call.method, call.arguments))
 
 
-def call_remote(channel: Link | Connection, method: str, *arguments: Any) -> Any:
-    """Call `method` on the service and return its result. Raises the service's error, or UnreachableError."""
-    return decode_response(channel.exchange(encode_request(method, *arguments)))
+def call_remote(channel: Link | Connection, call: Call[R]) -> R:
+    """Send a request to the service and return its result. Raises the service's error, or UnreachableError."""
+    result: R = decode_response(channel.exchange(encode_request(call)))
+    return result
+
+
+def call_with_timeout(channel: Link | Connection, call: Call[R], timeout_s: float | None) -> R:
+    """Do what :func:`call_remote` does, with `timeout_s` instead of the channel's timeout. None means no limit."""
+    result: R = decode_response(channel.exchange(encode_request(call), timeout_s))
+    return result
 
 
 def decode_response(response: bytes) -> Any:
+    """Return the result, whose type the request declares, or raise the service's error."""
     kind, value = unpack(response)
     if not kind:
         return value
@@ -90,7 +99,7 @@ def decode_response(response: bytes) -> Any:
     raise next((error_class for error_class in _ERRORS if error_class.__name__ == kind), errors.StorageError)(value)
 
 
-def encode_result(value: Any) -> bytes:
+def encode_result(value: object) -> bytes:
     return pack(("", value))
 
 
@@ -101,7 +110,7 @@ def encode_error(error: OSError | errors.StorageError) -> bytes:
     return pack((next(error_class for error_class in _ERRORS if isinstance(error, error_class)).__name__, str(error)))
 
 
-def pack(value: Any) -> bytes:
+def pack(value: object) -> bytes:
     packed: bytes = msgpack.packb(value, default=_encode_extension)
     return packed
 
@@ -111,7 +120,7 @@ def unpack(data: bytes) -> Any:
     return msgpack.unpackb(data, ext_hook=_decode_extension, use_list=False)
 
 
-def _encode_extension(value: object) -> Any:
+def _encode_extension(value: object) -> object:
     if isinstance(value, Fence):
         return msgpack.ExtType(_FENCE, value.encoded)
     if isinstance(value, EpochHistory):

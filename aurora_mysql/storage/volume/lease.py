@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -22,7 +22,8 @@ from aurora_mysql.storage.copies.format import Fence
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.membership import Membership
 from aurora_mysql.storage.remote.lease_record import LEASE_S
-from aurora_mysql.storage.remote.wire import Link, call_remote, decode_response, encode_request
+from aurora_mysql.storage.remote.methods import StorageRpc
+from aurora_mysql.storage.remote.wire import Link, call_remote, call_with_timeout
 
 if TYPE_CHECKING:
     from aurora_mysql.storage.remote.locator import Locator
@@ -37,18 +38,15 @@ _SAFETY_FACTOR = 0.9
 
 def request_lease(
     link: Link, fence: Fence, copies: list[tuple[int, str]], requested_s: float
-) -> tuple[tuple[int, ...], float, int, float]:
+) -> tuple[Sequence[int], float, int, float]:
     """Return the answer of `CopyService.lease` on one machine. Raises OSError or StorageError."""
     timeout_s = 2 * requested_s  # a later answer would be useless
     if requested_s != LEASE_S:
         try:
-            granting, earlier_s, epoch, granted_s = decode_response(
-                link.exchange(encode_request("lease", fence, copies, requested_s), timeout_s)
-            )
-            return granting, earlier_s, epoch, granted_s
+            return call_with_timeout(link, StorageRpc.lease(fence, copies, requested_s), timeout_s)
         except StorageError as error:
             log.debug("asking for the default lease, which an earlier release grants too: %s", error)
-    granting, earlier_s, epoch = decode_response(link.exchange(encode_request("attest", fence, copies), timeout_s))
+    granting, earlier_s, epoch = call_with_timeout(link, StorageRpc.attest(fence, copies), timeout_s)
     return granting, earlier_s, epoch, LEASE_S
 
 
@@ -133,7 +131,7 @@ class WriterLease:
             self._polled_machines.discard(machine)
         if self._ended:
             try:
-                call_remote(link, "resign", fence)
+                call_remote(link, StorageRpc.resign(fence))
             except (OSError, StorageError) as error:
                 log.debug("the lease at %s is left to expire: %s", machine, error)
 
@@ -141,7 +139,7 @@ class WriterLease:
         self,
         machine: str,
         sent_s: float,
-        granting: tuple[int, ...],
+        granting: Sequence[int],
         earlier_s: float,
         highest_epoch: int,
         granted_s: float,

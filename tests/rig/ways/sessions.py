@@ -10,6 +10,7 @@ from decimal import Decimal
 
 from pymysql.constants import SERVER_STATUS
 
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.data_dir import DataDir
 from tests.rig.observation import Observation
@@ -261,7 +262,7 @@ class ReaderPath(ExecutionPath):
         return self._reader.run(sql)
 
     def _visible_lsn(self, instance: str) -> int:
-        return int(asyncio.run(try_call_process(self._directory, instance, "status"))["visible_lsn"])
+        return int(asyncio.run(try_call_process(self._directory, instance, InstanceRpc.status()))["visible_lsn"])
 
     def close(self) -> None:
         self._reader.close()

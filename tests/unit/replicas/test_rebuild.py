@@ -75,7 +75,7 @@ def handle_failure(directory, error):
     """Do what an instance does when its engine fails, except exit."""
     instance = Mock(root=None)
     instance.directory.instance.return_value = directory
-    InstanceContext._on_engine_failure(instance, error)
+    InstanceContext.on_engine_failure(instance, error)
 
 
 async def add_table(writer, table_id):

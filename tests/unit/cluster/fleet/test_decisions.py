@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from dataclasses import replace
+from dataclasses import fields, replace
 
 import pytest
 
@@ -158,3 +158,7 @@ def test_blocked_removal_reports_its_reason(
         find_blocking_reason(THREE.mark_leaving("a"), {**dict.fromkeys("abcw", "ok"), **states}, holder, of_etcd)
         == said
     )
+
+
+def test_a_report_sends_every_field() -> None:
+    assert list(Report((0, 0, 0)).to_json()) == [field.name for field in fields(Report)]

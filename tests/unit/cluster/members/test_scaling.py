@@ -96,7 +96,8 @@ def test_supervisor_keeps_the_configured_limits_with_its_own_readers(tmp_path):
     (path := tmp_path / "cluster.toml").write_text("[auto_scaling]\ntarget_cpu_percent = 50\nmin_readers = 3")
     rules, tiers = read_rules(load_config(path)), {"mine": 1}
 
-    async def request(op, args):
+    async def request(sent):
+        op, args = sent.op, sent.args
         if op == "instance_add":
             tiers[args["id"]] = args["tier"]
         elif op == "instance_remove":

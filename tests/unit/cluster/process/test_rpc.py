@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any
 
 import pytest
 
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer, NoResponseError
 
 TOKEN = "secret"
@@ -19,7 +19,8 @@ class SlowHandler:
     def __init__(self) -> None:
         self.asked, self.go = asyncio.Event(), asyncio.Event()
 
-    async def handle(self, op: str, args: dict[str, Any]) -> Any:
+    async def handle(self, request: Request[object]) -> object:
+        op, args = request.op, request.args
         if op == "slow":
             self.asked.set()
             await self.go.wait()
@@ -47,9 +48,9 @@ def run(test: Callable[[SlowHandler, ControlServer, ControlClient], Awaitable[No
 
 def test_a_call_does_not_wait_for_another() -> None:
     async def test(slow: SlowHandler, server: ControlServer, client: ControlClient) -> None:
-        first = asyncio.create_task(client.call("slow", timeout_s=20, of=1))
+        first = asyncio.create_task(client.call(Request("slow", {"of": 1}), timeout_s=20))
         await slow.asked.wait()
-        assert await client.call("quick", of=2) == ["quick", {"of": 2}]
+        assert await client.call(Request("quick", {"of": 2})) == ["quick", {"of": 2}]
         slow.go.set()
         assert await first == ["slow", {"of": 1}]
 
@@ -59,19 +60,19 @@ def test_a_call_does_not_wait_for_another() -> None:
 def test_late_response_is_dropped_and_the_connection_stays_usable() -> None:
     async def test(slow: SlowHandler, server: ControlServer, client: ControlClient) -> None:
         with pytest.raises(NoResponseError, match=r"slow: no answer within 0\.05 s"):
-            await client.call("slow", timeout_s=0.05)
+            await client.call(Request("slow"), timeout_s=0.05)
         slow.go.set()
-        assert await client.call("quick", of=2) == ["quick", {"of": 2}]
+        assert await client.call(Request("quick", {"of": 2})) == ["quick", {"of": 2}]
 
     run(test)
 
 
 def test_a_call_that_is_cancelled_does_not_disturb_others() -> None:
     async def test(slow: SlowHandler, server: ControlServer, client: ControlClient) -> None:
-        first = asyncio.create_task(client.call("slow", timeout_s=20))
+        first = asyncio.create_task(client.call(Request("slow"), timeout_s=20))
         await slow.asked.wait()
         first.cancel()
-        assert await client.call("quick") == ["quick", {}]
+        assert await client.call(Request("quick")) == ["quick", {}]
 
     run(test)
 
@@ -80,7 +81,7 @@ def test_handler_errors_are_returned_to_the_caller() -> None:
     async def test(slow: SlowHandler, server: ControlServer, client: ControlClient) -> None:
         for op, text in (("refused", "^no$"), ("broken", "internal error: a bug")):
             with pytest.raises(ControlError, match=text) as caught:
-                await client.call(op)
+                await client.call(Request(op))
             assert not isinstance(caught.value, NoResponseError)
 
     run(test)
@@ -88,10 +89,10 @@ def test_handler_errors_are_returned_to_the_caller() -> None:
 
 def test_calls_fail_when_the_server_stops() -> None:
     async def test(slow: SlowHandler, server: ControlServer, client: ControlClient) -> None:
-        first = asyncio.create_task(client.call("slow", timeout_s=20))
+        first = asyncio.create_task(client.call(Request("slow"), timeout_s=20))
         await slow.asked.wait()
         await server.stop()
-        for call in (first, client.call("quick")):
+        for call in (first, client.call(Request("quick"))):
             with pytest.raises(NoResponseError, match="the process disconnected"):
                 await call
 
@@ -100,10 +101,10 @@ def test_calls_fail_when_the_server_stops() -> None:
 
 def test_calls_fail_when_the_client_closes() -> None:
     async def test(slow: SlowHandler, server: ControlServer, client: ControlClient) -> None:
-        first = asyncio.create_task(client.call("slow", timeout_s=20))
+        first = asyncio.create_task(client.call(Request("slow"), timeout_s=20))
         await slow.asked.wait()
         client.close()
-        for call in (first, client.call("quick")):
+        for call in (first, client.call(Request("quick"))):
             with pytest.raises(NoResponseError, match="the process disconnected"):
                 await call
 
@@ -116,7 +117,7 @@ def test_wrong_token_is_refused() -> None:
         port = server._server.sockets[0].getsockname()[1]
         other = await ControlClient.connect(port, "guessed")
         with pytest.raises(NoResponseError, match="the process disconnected"):
-            await other.call("quick")
+            await other.call(Request("quick"))
         other.close()
 
     run(test)

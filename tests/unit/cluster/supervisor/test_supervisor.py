@@ -18,14 +18,14 @@ def test_writer_that_stepped_down_is_ignored_despite_its_last_heartbeat(tmp_path
     async def fail_over() -> tuple[InstanceHandle, InstanceHandle]:
         supervisor = Supervisor(ClusterConfig(), DataDir(tmp_path), ClusterState("id", "name"))
         for name in ("old", "new"):
-            member = supervisor.members[name] = InstanceHandle(
+            member = supervisor.group.members[name] = InstanceHandle(
                 InstanceSpec(name), supervisor.directory, detector=Mock, forks=Mock()
             )
             member.process, member.control, member.heartbeat = Mock(), AsyncMock(), {"state": "available"}
-        old, new = supervisor.members.values()
+        old, new = supervisor.group.members.values()
         old.is_stepping_down = new.is_writer = True
         old.control.call.side_effect = NoResponseError("the process disconnected")
-        await supervisor.assign()
+        await supervisor.endpoints.assign()
         return old, new
 
     old, new = asyncio.run(fail_over())
@@ -37,32 +37,32 @@ def test_routers_learn_of_each_change_of_routes(tmp_path: Path) -> None:
     async def main() -> None:
         supervisor = Supervisor(ClusterConfig(), DataDir(tmp_path), ClusterState("id", "name"))
         for port, name in enumerate(("writer", "reader", "behind", "earlier release"), 1):
-            member = supervisor.members[name] = InstanceHandle(
+            member = supervisor.group.members[name] = InstanceHandle(
                 InstanceSpec(name), supervisor.directory, detector=Mock, forks=Mock()
             )
             member.control = AsyncMock()
             member.merge_report(
                 {"state": "available", "passed_port": port, "catching_up": port == 3, "accepts_links": port != 4}
             )
-        writer, reader, *_ = supervisor.members.values()
+        writer, reader, *_ = supervisor.group.members.values()
 
         async def poll(applied: Routes) -> asyncio.Task[object]:
             task = asyncio.create_task(supervisor.router.wait_for_routes(1, applied.to_json()))
-            supervisor.wake()
+            supervisor.group.wake()
             done, _ = await asyncio.wait([task], timeout=0.01)
             assert not done
             return task
 
         answer = await poll(Routes(Target("writer", 1)))  # a new supervisor leaves a router's routes alone
         writer.is_writer = True
-        supervisor.wake()
+        supervisor.group.wake()
         both = Routes(Target("writer", 1), (Target("reader", 2),))
         assert await asyncio.wait_for(answer, 1) == both.to_json()
         answer = await poll(both)
-        await supervisor.stop_member(reader)
+        await supervisor.group.stop_member(reader)
         assert await asyncio.wait_for(answer, 1) == Routes(both.writer).to_json()
         answer = await poll(Routes(both.writer))
-        await supervisor.demote(writer)
+        await supervisor.roles.demote(writer)
         assert await asyncio.wait_for(answer, 1) == Routes().to_json()
 
     asyncio.run(main())
@@ -72,18 +72,18 @@ def test_adopted_writer_is_not_replaced_if_its_heartbeat_precedes_its_answer(tmp
     async def main() -> None:
         supervisor = Supervisor(ClusterConfig(), DataDir(tmp_path), ClusterState("id", "name", last_writer="writer"))
         for name in ("writer", "reader"):
-            member = supervisor.members[name] = InstanceHandle(
+            member = supervisor.group.members[name] = InstanceHandle(
                 InstanceSpec(name), supervisor.directory, detector=Mock, forks=Mock()
             )
             member.process, member._adopted = Mock(pid=1), True
             member.record_heartbeat({"pid": 1, "state": "available", "role": name})
-        supervisor.members["reader"].control = AsyncMock()
-        supervisor._had_writer, supervisor.promote = True, AsyncMock()
-        await supervisor._elect(0.0)
-        supervisor.promote.assert_not_called()
-        supervisor.members["writer"].process = None
-        await supervisor._elect(0.0)
-        supervisor.promote.assert_called_once()
+        supervisor.group.members["reader"].control = AsyncMock()
+        supervisor.group._had_writer, supervisor.roles.promote = True, AsyncMock()
+        await supervisor.roles._elect(0.0)
+        supervisor.roles.promote.assert_not_called()
+        supervisor.group.members["writer"].process = None
+        await supervisor.roles._elect(0.0)
+        supervisor.roles.promote.assert_called_once()
 
     asyncio.run(main())
 

@@ -1,14 +1,13 @@
 """Test that planned changes of the writer, and new readers, wait for a warm row store, but only until a timeout."""
 
 import asyncio
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
 from aurora_mysql.cluster.members.failover import Candidate
 from aurora_mysql.cluster.supervisor.instance_requests import InstanceRequests
-from aurora_mysql.cluster.supervisor.supervisor import Supervisor
+from aurora_mysql.cluster.supervisor.roles import RoleCoordinator
 from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
 from replicas.warm_up import WarmUp
 
@@ -24,26 +23,24 @@ def make_supervisor(reports, timeout_s):
     def take_lock():
         raise LockTakenError
 
-    supervisor = SimpleNamespace(
+    group = SimpleNamespace(
         config=SimpleNamespace(warm_timeout_s=timeout_s),
         members={"writer": writer},
-        fleet=None,
-        directory=SimpleNamespace(find_process=lambda _: None),
         writer=lambda: writer,
         exclusive=take_lock,
-        _list_candidates=lambda: [Candidate("reader", 1, 1, is_warm=bool(reports and reports.pop(0)))],
     )
-    supervisor.wait_for_warm_target = partial(Supervisor.wait_for_warm_target, supervisor)
-    return supervisor
+    roles = RoleCoordinator(group, None, lambda: None)
+    roles._list_candidates = lambda: [Candidate("reader", 1, 1, is_warm=bool(reports and reports.pop(0)))]
+    return SimpleNamespace(group=group, roles=roles, fleet=None, directory=SimpleNamespace(find_process=lambda _: None))
 
 
 def remove_writer(supervisor):
-    return InstanceRequests.remove(SimpleNamespace(_supervisor=supervisor), "writer")
+    return InstanceRequests(supervisor).remove("writer")
 
 
 def restart_writer(supervisor):
     return RollingUpgrade.restart_process(
-        SimpleNamespace(_supervisor=supervisor, _choose_successor=lambda: None), "writer"
+        SimpleNamespace(_supervisor=supervisor, _group=supervisor.group, _choose_successor=lambda: None), "writer"
     )
 
 

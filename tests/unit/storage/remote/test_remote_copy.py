@@ -17,6 +17,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from aurora_mysql.storage.remote import wire
 from aurora_mysql.storage.remote.copy_service import LEASE_S, CopyService
+from aurora_mysql.storage.remote.methods import BlobRpc, address_zone
 from aurora_mysql.storage.remote.remote_copy import RemoteCopy
 from aurora_mysql.storage.remote.service import StorageHandler
 
@@ -94,7 +95,7 @@ def test_appends_cross_segments_but_not_a_gap_or_a_fence(tmp_path: Path) -> None
 @pytest.mark.parametrize("name", ["../../cluster.json", "/etc/passwd", "chunks/../../x", "copies.json", ""])
 def test_only_a_zone_s_own_objects_are_served(tmp_path: Path, name: str) -> None:
     with pytest.raises(StorageError, match="not a valid object name"):
-        wire.call_remote(FakeLink(tmp_path), "place", "az-a", "read", name)
+        wire.call_remote(FakeLink(tmp_path), address_zone("az-a", BlobRpc.read(name)))
 
 
 def test_new_writer_waits_for_leases_even_after_a_service_restart(tmp_path: Path) -> None:

@@ -1,0 +1,118 @@
+"""The control methods between the supervisors of different machines, and those of the gateway.
+
+process/methods.py explains the declarations.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NotRequired, Protocol, TypedDict, Unpack
+
+from aurora_mysql.cluster.fleet.reports import ReportDocument
+from aurora_mysql.cluster.process.instance_rpc import CheckpointResult
+from aurora_mysql.cluster.process.methods import method, strict_method
+from aurora_mysql.cluster.state.custom_endpoints import ForwardedEndpoint
+from aurora_mysql.network.roster import RosterDocument
+
+#: The term and the machine of a `LeaderTerm`, which arrive as a list.
+TermFields = tuple[int, str]
+
+
+class JoinRequest(TypedDict):
+    """What a new machine sends. It is not authenticated yet, so any key may be missing or have another type.
+
+    Attributes:
+        secret: the secret of its join token.
+        key: its public key.
+        cluster: the cluster's name in its configuration.
+        versions: the protocol versions that it speaks.
+    """
+
+    secret: str
+    key: str
+    port: int
+    cluster: str
+    versions: Sequence[int]
+    address: str
+    name: str
+    zone: str
+    region: str
+
+
+class JoinResponse(TypedDict):
+    """What a new machine gets. `medium` is a `ChunkBackend` as JSON, and `files` has contents by relative path."""
+
+    name: str
+    certificate: str
+    roster: RosterDocument
+    cluster_id: str
+    medium: str
+    root_key_id: str
+    files: dict[str, str]
+
+
+class GatewayRoutes(TypedDict, total=False):
+    """The routing table that the supervisor sends to the gateway. A missing key counts as empty.
+
+    Attributes:
+        ports: each local instance's ports for proxied clients and for redo.
+        writer: the writer's machine, instance and epoch, if it is remote.
+        readers: machine and instance of the reader endpoint's targets, if they are remote.
+        lost: machines that are completely unreachable.
+        deposed: machines whose supervisor does not answer while the writer is on another machine. A stale writer may
+            still run there, so the gateway closes its client connections to that writer.
+        forwarded: the custom endpoints and instance addresses with remote members.
+        hosts: the addresses of the cluster endpoint and the reader endpoint, which a rename changes.
+    """
+
+    ports: dict[str, list[int]]
+    writer: tuple[str, str, int] | None
+    readers: list[list[str]]
+    lost: list[str]
+    deposed: list[str]
+    forwarded: list[ForwardedEndpoint]
+    hosts: list[str]
+
+
+class GatewayPorts(TypedDict):
+    """The gateway's local ports for redo and for links. `listens` is False while it can't bind an endpoint."""
+
+    redo_port: int
+    link_port: NotRequired[int]
+    listens: bool
+
+
+class PeerRpc(Protocol):
+    """The methods that a supervisor offers to the other machines."""
+
+    @strict_method
+    def report(self, *, version: Sequence[int]) -> ReportDocument:
+        """Return this machine's report, with its roster if that is newer than `version`."""
+
+    @strict_method
+    def checkpoint(self, *, needs_proof: bool = False) -> CheckpointResult:
+        """Have one of this machine's instances take a checkpoint."""
+
+    @strict_method
+    def take_over(self, *, instance: str, after: TermFields) -> TermFields:
+        """Claim the term that follows `after`, promote `instance`, and return the new term."""
+
+    @strict_method
+    def keep_password(self, *, text: str) -> None:
+        """Replace the file with the administrator's password."""
+
+    @strict_method
+    def join(self, *, request: JoinRequest) -> JoinResponse:
+        """Admit a machine that has a valid join token."""
+
+
+class GatewayRpc(Protocol):
+    """The methods that the gateway offers to its machine's supervisor."""
+
+    @method
+    def route(self, **routes: Unpack[GatewayRoutes]) -> GatewayPorts:
+        """Replace the routing table."""
+
+    @method
+    def retire(self) -> None:
+        """Release all ports, and exit when the last client has disconnected."""

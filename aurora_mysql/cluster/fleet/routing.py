@@ -1,0 +1,173 @@
+"""Lead this machine's clients and readers to the instances of other machines, through the gateway."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import time
+from functools import partial
+
+from aurora_mysql.cluster.fleet import election
+from aurora_mysql.cluster.fleet.etcd_health import OK
+from aurora_mysql.cluster.fleet.fleet_rpc import GatewayRoutes, GatewayRpc
+from aurora_mysql.cluster.fleet.gateway import GATEWAY_CONTROL
+from aurora_mysql.cluster.fleet.sidecars import Sidecar
+from aurora_mysql.cluster.fleet.state import FleetState
+from aurora_mysql.cluster.members.group import InstanceGroup
+from aurora_mysql.cluster.process.instance_rpc import FleetHealth, PeerAddress, SharedAssignment, WriterAddress
+from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, NoResponseError
+from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, INSTANCE_ADDRESSES, CustomEndpoint, list_forwarded
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
+from aurora_mysql.session.routing import routes as routing
+
+log = logging.getLogger(__name__)
+
+_ROUTE_TIMEOUT_S, _HEALTH_INTERVAL_S = 0.2, 1.0
+
+
+class FleetRouting:
+    """Computes the routes between machines, and has the control connection to the gateway, which `sidecar` runs."""
+
+    def __init__(self, group: InstanceGroup, state: FleetState, managed: ManagedSettings, sidecar: Sidecar) -> None:
+        self._group, self._state, self._sidecar = group, state, sidecar
+        #: The local port at which readers receive a remote writer's redo.
+        self._redo_port = 0
+        #: The gateway's local port for links to other machines; 0 if the gateway is of an earlier release.
+        self._link_port = 0
+        self._gateway: ControlClient | None = None
+        self._routed: GatewayRoutes | None = None
+        self._health: FleetHealth | None = None
+        self._health_due_s = 0.0
+        self._endpoints: dict[str, dict[str, CustomEndpoint] | None] = {}
+        for name in (ENDPOINTS, INSTANCE_ADDRESSES):
+            managed.watch(name, partial(self._endpoints.__setitem__, name))
+
+    def routes(self) -> GatewayRoutes:
+        view = self._state.view()
+        writer = self._state.writer = election.current_writer(view, self._state.writer)
+        readers = election.nearest_readers(view) or ([] if writer is None else [(writer.machine, writer.instance)])
+        members = self._group.members.values()
+        silent = [name for name in self._state.peers if name not in view.reports]
+        return {
+            "ports": {m.id: [m.heartbeat.get("passed_port", 0), m.heartbeat.get("stream_port", 0)] for m in members},
+            "writer": None
+            if writer is None or writer.machine == view.own
+            else (writer.machine, writer.instance, writer.epoch),
+            "readers": [list(reader) for reader in readers if reader[0] != view.own],
+            "lost": [name for name in self._state.peers if view.is_lost(name)],
+            "deposed": [name for name in silent if writer is not None and name != writer.machine],
+            "forwarded": list_forwarded(
+                [endpoint for settings in self._endpoints.values() for endpoint in (settings or {}).values()],
+                {name: report.instances for name, report in view.reports.items() if name != view.own},
+            ),
+            "hosts": [self._group.config.host, self._group.config.reader_host],
+        }
+
+    async def route(self, routes: GatewayRoutes) -> bool:
+        """Send changed routes to the gateway. Return True if the gateway has applied them."""
+        if self._gateway is not None and self._gateway.is_closed:
+            self.drop_gateway()
+        if routes == self._routed:
+            return True
+        try:
+            if self._gateway is None:
+                process_info = self._group.directory.find_process(GATEWAY_CONTROL)
+                if process_info is None:
+                    return False
+                self._gateway = await ControlClient.connect(process_info["control_port"], self._group.directory.token())
+            answer = await self._gateway.call(GatewayRpc.route(**routes), timeout_s=_ROUTE_TIMEOUT_S)
+        except ControlError as error:
+            log.debug("the gateway does not answer: %s", error)
+            self._routed = None
+            return False
+        self._link_port = answer.get("link_port", 0)
+        self._redo_port, self._routed = answer["redo_port"], routes if answer["listens"] else None
+        return self._routed is not None
+
+    def add_remote_targets(self, local: routing.Routes) -> routing.Routes:
+        """Return the router's routes: `local`, completed with a remote writer and the nearest remote readers."""
+        writer, readers = local.writer or self._find_remote_writer_target(), local.readers
+        if not readers and self._link_port:
+            view = self._state.view()
+            readers = tuple(
+                routing.Target(instance, self._link_port, machine)
+                for machine, instance in election.nearest_link_readers(view, self._state.writer)
+                if machine != view.own
+            )
+        return routing.Routes(writer, readers)
+
+    def list_remote_instances(self) -> list[PeerAddress]:
+        """Return the `peers` of an assignment that are on other machines, with the nearest first."""
+        own = self._state.node_dir.own_machine
+        found = [
+            (machine, item)
+            for machine in self._state.node_dir.roster.machines
+            if (peer := self._state.peers.get(machine.name)) is not None and peer.report is not None
+            for item in peer.report.instances
+            if item["state"] in ("available", "promoting")
+        ]
+        found.sort(key=lambda one: (one[0].region != own.region, one[0].zone != own.zone, one[1]["role"] == "writer"))
+        return [
+            {
+                "id": item["id"],
+                "port": self._link_port,
+                "machine": machine.name,
+                "is_writer": item["role"] == "writer",
+                "has_tables": item.get("has_tables", True),
+            }
+            for machine, item in found
+        ]
+
+    def _find_remote_writer_target(self) -> routing.Target | None:
+        writer = self._state.writer
+        peer = None if writer is None else self._state.peers.get(writer.machine)
+        # The last report is used, because a writer keeps serving while its supervisor is unreachable.
+        report = None if peer is None else peer.last_report
+        if writer is None or report is None or writer.instance not in report.link_targets or not self._link_port:
+            return None
+        return routing.Target(writer.instance, self._link_port, writer.machine)
+
+    @property
+    def is_routed(self) -> bool:
+        return self._routed is not None and self._gateway is not None and not self._gateway.is_closed
+
+    async def retire_gateway(self) -> None:
+        """Make the gateway drain: it keeps its existing clients, and a new gateway takes its ports."""
+        if self._gateway is not None:
+            with contextlib.suppress(NoResponseError):  # the gateway closes this connection too
+                await self._gateway.call(GatewayRpc.retire())
+            self._sidecar.abandon()
+        self.drop_gateway()
+
+    def drop_gateway(self) -> None:
+        """Close the control connection. The next call of :meth:`route` opens a new one."""
+        if self._gateway is not None:
+            self._gateway.close()
+        self._gateway = self._routed = None
+
+    def assignment(self, routes: GatewayRoutes) -> SharedAssignment:
+        """Return the `assign` arguments that all instances share: the other instances and a remote writer's port."""
+        writer: WriterAddress | None = None
+        regions = self._state.regions()
+        if time.monotonic() >= self._health_due_s:
+            self._health, self._health_due_s = self._health_for_metrics(), time.monotonic() + _HEALTH_INTERVAL_S
+        if routes["writer"] is not None:
+            machine, instance, epoch = routes["writer"]
+            link_port = 0 if self._find_remote_writer_target() is None else self._link_port
+            writer = {
+                "machine": machine,
+                "id": instance,
+                "epoch": epoch,
+                "stream_port": self._redo_port,
+                "link_port": link_port,
+            }
+        return {"writer": writer, "instances": list(regions), "regions": regions, "health": self._health}
+
+    def _health_for_metrics(self) -> FleetHealth:
+        """Return the states that the instances export as metrics."""
+        view, health = self._state.view(), self._state.etcd.health
+        return {
+            "machines": {machine.name: view.state_of(machine.name) == "ok" for machine in view.roster.machines},
+            "etcd_available": None if health is None else not health.error,
+            "etcd_members": {} if health is None else {name: state == OK for name, state in health.members.items()},
+        }

@@ -1,0 +1,76 @@
+"""Describe an instance's state for the supervisor, the health checks and the command line."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+
+from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.role import WriterRole
+from aurora_mysql.cluster.instance.routing import InstanceRouting
+from aurora_mysql.cluster.process.instance_report import CacheReport, InstanceReport
+
+
+class InstanceReporter:
+    """Builds the reports. The heartbeat thread calls it too, so it only reads."""
+
+    def __init__(
+        self, instance: InstanceContext, role: WriterRole, routing: InstanceRouting, get_metrics_port: Callable[[], int]
+    ) -> None:
+        self._instance, self._role, self._routing, self._get_metrics_port = instance, role, routing, get_metrics_port
+
+    def report(self) -> InstanceReport:
+        instance, volume = self._instance, self._role.volume
+        engine, resources = instance.started_engine, instance.resources
+        report: InstanceReport = {
+            "pid": os.getpid(),
+            "state": instance.status,
+            "role": "writer" if instance.is_writer else "reader",
+            "visible_lsn": engine.visible_lsn if engine is not None else 0,
+            "applied_lsn": engine.applied_lsn if engine is not None else 0,
+            "lag_ms": self._lag_ms(),
+            "epoch": volume.epoch if volume is not None else 0,
+            "stream_port": 0 if self._role.term is None else self._role.term.stream_port,
+            "metrics_port": self._get_metrics_port(),
+            "resources": {"memory_bytes": resources.memory_bytes, "threads": resources.threads},
+            "checkpoint_wanted": any(
+                part is not None and part.wants_checkpoint for part in (volume, self._role.space_reclaimer)
+            ),
+            "checkpoint_rank": 0 if instance.checkpointer is None else instance.checkpointer.rank,
+        }
+        report.update(self._report_caches())
+        if instance.accepts_clients:  # gateways and routers send clients as soon as they learn this port
+            report["passed_port"] = self._routing.port
+        if (term := self._role.term) is not None:
+            report.update(term.report())
+        return report
+
+    def report_to_supervisor(self) -> InstanceReport:
+        """Return :meth:`report` for the supervisor.
+
+        Supervisors of every release promote only "available" instances, and name the writer only to those. An instance
+        that is catching up needs one or the other, so a separate key says that it accepts no clients yet.
+        """
+        state = self._instance.phase
+        is_catching_up = state == "available" and not self._instance.accepts_clients
+        return {**self.report(), "state": state, "catching_up": is_catching_up, "accepts_links": True}
+
+    def _lag_ms(self) -> float | None:
+        lag_ms = 0.0 if self._instance.is_writer else self._instance.lag.lag_ms(time.time_ns() // 1000)
+        return None if lag_ms is None else round(lag_ms, 3)
+
+    def _report_caches(self) -> CacheReport:
+        """Return the part of the instance's status that describes its memory and its row store."""
+        engine, warm_up = self._instance.started_engine, self._instance.warm_up
+        if engine is None or warm_up is None:
+            return {"warm_percent": 0.0, "is_warm": False}
+        warming = engine.row_store.warming
+        return {
+            "memory": engine.options.list_memory_shares(),
+            "warm_percent": warming.percent,
+            "is_warm": warming.is_warm and not engine.column_store.file.should_hydrate,
+            "row_store": warming.activity.value,
+            "has_tables": warming.has_tables,
+            "is_overdue": warm_up.is_overdue,
+        }

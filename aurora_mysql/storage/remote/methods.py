@@ -1,0 +1,187 @@
+"""Declare the requests of the storage service, so that mypy checks their callers and their handlers.
+
+A request is a signature in a protocol class. Its name and the order of its arguments are the wire protocol, which
+machines of other releases speak too. A list arrives as a tuple. Nothing is validated at run time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Concatenate, Generic, NamedTuple, Never, ParamSpec, Protocol, TypeVar
+
+from aurora_mysql.storage.chunks.gc_lock import LockKind
+from aurora_mysql.storage.copies.format import Fence
+from aurora_mysql.storage.copies.segment import SegmentName
+from aurora_mysql.storage.quorum.epochs import EpochHistory
+
+P = ParamSpec("P")
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
+T = TypeVar("T")
+
+#: A copy's id, zone, path on its machine and cluster id, and the random id of the client.
+CopyAddress = tuple[int, str, str, str | None, bytes]
+#: A record's LSN, epoch, CPL flag and payload.
+RecordFields = tuple[int, int, bool, bytes]
+
+
+class Call(NamedTuple, Generic[R_co]):
+    """One request, whose result has the type `R_co`."""
+
+    method: str
+    arguments: Sequence[object]
+
+
+class RemoteMethod(Generic[P, R]):
+    """A declared request, with the parameters `P` and the result `R`. Use it as the declaration's decorator."""
+
+    def __init__(self, declaration: Callable[Concatenate[Never, P], R]) -> None:
+        self.name = declaration.__name__
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> Call[R]:
+        """Build a request. All parameters are positional-only."""
+        return Call(self.name, args)
+
+    def bind(self, handler: Callable[P, R]) -> tuple[str, Callable[..., object]]:
+        """Return the entry of a table of handlers."""
+        return self.name, handler
+
+    def bind_unbound(
+        self, handler: Callable[Concatenate[T, P], R]
+    ) -> tuple[str, Callable[Concatenate[T, ...], object]]:
+        """Return the entry for a handler that takes the object on which it works before the request's arguments."""
+        return self.name, handler
+
+
+class StorageRpc(Protocol):
+    """The requests to a machine's storage service."""
+
+    @RemoteMethod
+    def copy(self, address: CopyAddress, generation: int, method: str, arguments: Sequence[object], /) -> object:
+        """Run a request of `CopyRpc`; see :func:`address_copy`."""
+
+    @RemoteMethod
+    def place(self, zone: str, method: str, /, *arguments: object) -> object:
+        """Run a request of `BlobRpc`; see :func:`address_zone`."""
+
+    @RemoteMethod
+    def attest(self, fence: Fence, copies: Sequence[tuple[int, str]], /) -> tuple[Sequence[int], float, int]:
+        """Grant a lease of the default length; see `CopyService.attest`."""
+
+    @RemoteMethod
+    def lease(
+        self, fence: Fence, copies: Sequence[tuple[int, str]], requested_s: float, /
+    ) -> tuple[Sequence[int], float, int, float]:
+        """Grant a lease of `requested_s`. An earlier release refuses this request."""
+
+    @RemoteMethod
+    def resign(self, fence: Fence, /) -> None:
+        """Release a writer's lease."""
+
+    @RemoteMethod
+    def lock(self, kind: LockKind, /) -> None:
+        """Hold the garbage collection lock until the connection closes."""
+
+    @RemoteMethod
+    def pin(self, manifest: bytes, /) -> None:
+        """Retain a checkpoint until the connection closes."""
+
+    @RemoteMethod
+    def pins(self, /) -> Sequence[bytes]:
+        """Return the manifests of the pinned checkpoints."""
+
+    @RemoteMethod
+    def holds(self, /) -> None:
+        """Confirm that the connection is open, and so still holds its locks."""
+
+    @RemoteMethod
+    def manifest_format(self, /) -> int:
+        """Return the newest format that all of the machine's processes read. An earlier release refuses this."""
+
+    @RemoteMethod
+    def discard(self, moves: int, member_ids: Sequence[int], below_id: int, /) -> None:
+        """Delete replaced copies, and the data of zones that have moved."""
+
+
+class BlobRpc(Protocol):
+    """The requests for the objects of one zone. Each begins with an object's name, or a prefix of names."""
+
+    @RemoteMethod
+    def read(self, name: str, /) -> bytes | None: ...
+    @RemoteMethod
+    def has(self, name: str, /) -> bool: ...
+    @RemoteMethod
+    def write(self, name: str, data: bytes, /) -> None: ...
+    @RemoteMethod
+    def remove(self, name: str, /) -> None: ...
+    @RemoteMethod
+    def names(self, prefix: str, after: str, /) -> Sequence[str]: ...
+
+
+class CopyRpc(Protocol):
+    """The requests for one copy. copy_service.py names the method of `LocalCopy` that serves and describes each."""
+
+    @RemoteMethod
+    def check_identity(self, /) -> None: ...
+    @RemoteMethod
+    def is_complete(self, /) -> bool: ...
+    @RemoteMethod
+    def read_fence(self, /) -> Fence: ...
+    @RemoteMethod
+    def read_history(self, /) -> EpochHistory: ...
+    @RemoteMethod
+    def describe(self, /) -> tuple[EpochHistory, bool]: ...
+    @RemoteMethod
+    def segments(self, history: EpochHistory | None, /) -> Sequence[SegmentName]: ...
+    @RemoteMethod
+    def room(self, /) -> tuple[int, int | None]: ...
+    @RemoteMethod
+    def segment_sizes(self, history: EpochHistory | None, /) -> Sequence[tuple[int, int]]: ...
+    @RemoteMethod
+    def extent(self, history: EpochHistory, /) -> tuple[int, int, bool]: ...
+    @RemoteMethod
+    def named_vdl(self, history: EpochHistory, /) -> int: ...
+    @RemoteMethod
+    def needed_from(self, /) -> int: ...
+    @RemoteMethod
+    def shortened_to(self, /) -> int: ...
+    @RemoteMethod
+    def probe(self, /) -> None: ...
+    @RemoteMethod
+    def read(self, history: EpochHistory, from_lsn: int, to_lsn: int, /) -> Sequence[RecordFields]: ...
+    @RemoteMethod
+    def scrub(self, history: EpochHistory, first_lsn: int, last_lsn: int, /) -> Sequence[int]: ...
+    @RemoteMethod
+    def prepare(self, /) -> None: ...
+    @RemoteMethod
+    def format(self, cluster_id: str, history: EpochHistory, fence: Fence, refilling_for: int | None, /) -> None: ...
+    @RemoteMethod
+    def mark_complete(self, epoch: int, /) -> None: ...
+    @RemoteMethod
+    def raise_fence(self, fence: Fence, /) -> None: ...
+    @RemoteMethod
+    def write_history(self, history: EpochHistory, /) -> None: ...
+    @RemoteMethod
+    def remove_below(self, lsn: int, history: EpochHistory, /) -> None: ...
+    @RemoteMethod
+    def shorten(self, lsn: int, history: EpochHistory, /) -> None: ...
+    @RemoteMethod
+    def note_shortened(self, lsn: int, /) -> None: ...
+    @RemoteMethod
+    def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence, /) -> None: ...
+    @RemoteMethod
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int, /) -> None: ...
+    @RemoteMethod
+    def append(self, fence: Fence, first_lsn: int, last_lsn: int, header: bytes, body: bytes, /) -> int: ...
+    @RemoteMethod
+    def check_end(self, fence: Fence, /) -> None: ...
+
+
+def address_copy(address: CopyAddress, generation: int, call: Call[R]) -> Call[R]:
+    """Wrap a request of `CopyRpc` for the service. remote_copy.py explains `generation`."""
+    return Call(*StorageRpc.copy(address, generation, call.method, call.arguments))
+
+
+def address_zone(zone: str, call: Call[R]) -> Call[R]:
+    """Wrap a request of `BlobRpc` for the service."""
+    return Call(*StorageRpc.place(zone, call.method, *call.arguments))
