@@ -122,9 +122,8 @@ class LinkConnection(Connection):
         state, counters, is_forwarded = opening
         self.phase = Phase.LOGIN  # no client takes part, so a refusal is not a failed handshake
         try:
-            if (
-                refusal := self.server.connections.connection_opened(self, is_draining=self.server.is_draining)
-            ) is not None:
+            refusal = self.server.connections.connection_opened(self, is_draining=self.server.is_draining)
+            if refusal is not None:
                 raise refusal
             handler = create_copy(self, state[IDENTITY] or b"", keeps_id=not is_forwarded)
             check_online(self._services, handler.client.ctx)
