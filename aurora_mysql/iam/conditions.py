@@ -22,6 +22,7 @@ from aurora_mysql.iam.variables import (
     match_wildcards,
     negate,
 )
+from aurora_mysql.util.json_types import JsonValue
 
 _FOR_ALL, _FOR_ANY, _IF_EXISTS, _NULL = "ForAllValues", "ForAnyValue", "IfExists", "Null"
 _NUMBER = re.compile(r"[+-]?[0-9]{1,40}(\.[0-9]{1,40})?")
@@ -35,7 +36,7 @@ class _Operator:
     Both functions raise ValueError for a value of another type.
     """
 
-    parse: Callable[[str], Any]
+    parse: Callable[[str], object]
     compare: Callable[[Any, RequestContext, str], Outcome]
     is_negated: bool = False
 
@@ -47,7 +48,7 @@ class Condition:
     name: str
     key: str
     texts: tuple[str, ...]
-    values: tuple[Any, ...]
+    values: tuple[object, ...]
     quantifier: str
     if_exists: bool
 
@@ -74,14 +75,16 @@ class Condition:
         return negate(outcome) if rule.is_negated else outcome
 
 
-def parse_conditions(block: Any) -> tuple[Condition, ...]:
+def parse_conditions(block: JsonValue) -> tuple[Condition, ...]:
     """Return the conditions of a Condition element, all of which must hold. Raises ValueError with the reason."""
-    if not isinstance(block, dict) or not all(isinstance(keys, dict) and keys for keys in block.values()):
+    items = block.items() if isinstance(block, dict) else ()
+    operators = {name: keys for name, keys in items if isinstance(keys, dict) and keys}
+    if operators != block:
         raise ValueError('a Condition has the form {"OPERATOR": {"KEY": "VALUE"}}')
-    return tuple(_parse_condition(name, key, value) for name, keys in block.items() for key, value in keys.items())
+    return tuple(_parse_condition(name, key, value) for name, keys in operators.items() for key, value in keys.items())
 
 
-def _parse_condition(full_name: str, key: str, value: Any) -> Condition:
+def _parse_condition(full_name: str, key: str, value: JsonValue) -> Condition:
     quantifier, _, rest = full_name.rpartition(":")
     name = rest.removesuffix(_IF_EXISTS)
     if name not in _OPERATORS or quantifier not in ("", _FOR_ALL, _FOR_ANY) or name == _NULL != full_name:
@@ -143,11 +146,11 @@ def _match_arn(template: str, context: RequestContext, given: str) -> Outcome:
     return match_pattern(template, context, test)
 
 
-def _match_address(network: Any, _: RequestContext, given: str) -> Outcome:
+def _match_address(network: ipaddress.IPv4Network | ipaddress.IPv6Network, _: RequestContext, given: str) -> Outcome:
     return ipaddress.ip_address(given) in network
 
 
-def _define_comparison(parse: Callable[[str], Any], test: Callable[[Any, Any], bool]) -> _Operator:
+def _define_comparison(parse: Callable[[str], object], test: Callable[[Any, Any], bool]) -> _Operator:
     return _Operator(parse, lambda value, _, given: test(parse(given), value))
 
 

@@ -1,17 +1,4 @@
-"""Look up credentials and permissions in the stored users, keys, groups, roles and policies. This module does no I/O.
-
-The field names of the document are part of the stored format:
-
-    account       the twelve-digit account id
-    session_key   the secret, in hexadecimal, that seals session tokens
-    users, roles  name -> id, arn, policies (name -> text), attached (policy ARNs); a role also has `trust`, and
-                  a user who is in groups has `groups` (names)
-    groups        like users; missing until the first group is created
-    keys          access key id -> user, secret, status
-    policies      ARN -> versions (version id -> text), default (version id)
-
-The texts of policies are in the form of stored_policies.py.
-"""
+"""Look up credentials and permissions in the stored identities (document.py). This module does no I/O."""
 
 from __future__ import annotations
 
@@ -23,11 +10,11 @@ import string
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
 
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.iam.document import AccessKey, Entity, IdentityDocument, PrincipalKind
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
 from aurora_mysql.iam.policies import evaluate
 from aurora_mysql.iam.request_context import NO_CONTEXT, Origin, RequestContext, Values
@@ -39,6 +26,7 @@ _ASSUME_ROLE = "sts:AssumeRole"
 #: A release without groups would overlook a group's Deny. So each member has an inline policy of this name, which
 #: denies everything, and which only those who see the member's groups skip. No request can give a policy this name.
 _GROUP_GUARD = "#groups"
+_PRINCIPAL_KINDS: tuple[PrincipalKind, ...] = ("users", "roles")
 
 
 class CredentialsError(AuroraError):
@@ -53,7 +41,7 @@ class ExpiredTokenError(CredentialsError):
 class Principal:
     """A user, or a session of a role. `kind` is "users" or "roles"; `id` tells it from a later one of the same name."""
 
-    kind: str
+    kind: PrincipalKind
     name: str
     id: str
     arn: str
@@ -76,12 +64,12 @@ def generate_secret() -> str:
     return "".join(secrets.choice(string.ascii_letters + string.digits) for _ in range(40))
 
 
-def get_groups(entity: Mapping[str, Any]) -> list[str]:
+def get_groups(entity: Entity) -> list[str]:
     """Return the names of the groups of which a user is a member."""
     return list(entity.get("groups", ()))
 
 
-def set_groups(user: dict[str, Any], names: list[str]) -> None:
+def set_groups(user: Entity, names: list[str]) -> None:
     if names:
         user["groups"], user["policies"][_GROUP_GUARD] = names, DENY_ALL
     else:
@@ -89,7 +77,7 @@ def set_groups(user: dict[str, Any], names: list[str]) -> None:
         user["policies"].pop(_GROUP_GUARD, None)
 
 
-def get_inline_policies(entity: Mapping[str, Any]) -> dict[str, str]:
+def get_inline_policies(entity: Entity) -> dict[str, str]:
     """Return the stored inline policies of a user, group or role by name."""
     return {name: text for name, text in entity["policies"].items() if name != _GROUP_GUARD or "groups" not in entity}
 
@@ -103,7 +91,7 @@ def _list_effects(policy: str, action: str) -> frozenset[bool]:
 class Identities:
     """A read-only view of the identities document. `tags` has the principals' tags by ARN, unless they are unknown."""
 
-    def __init__(self, document: Mapping[str, Any], tags: Mapping[str, Mapping[str, str]] | None = None) -> None:
+    def __init__(self, document: IdentityDocument, tags: Mapping[str, dict[str, str]] | None = None) -> None:
         self._document, self._tags = document, tags
         self.account: str = document["account"]
 
@@ -129,7 +117,8 @@ class Identities:
 
     def is_active(self, principal: Principal) -> bool:
         """Return False if the principal has signed with an access key that is now disabled or deleted."""
-        return not principal.key_id or self._document["keys"].get(principal.key_id, {}).get("status") == "Active"
+        key = self._document["keys"].get(principal.key_id)
+        return not principal.key_id or (key is not None and key["status"] == "Active")
 
     def is_allowed(
         self, principal: Principal, action: str, resource: str, context: RequestContext = NO_CONTEXT
@@ -141,7 +130,7 @@ class Identities:
         """Return True if a policy of `principal` explicitly denies `action`."""
         return self._evaluate(principal, action, resource, context) is False
 
-    def may_assume(self, principal: Principal, role: Mapping[str, Any], context: RequestContext = NO_CONTEXT) -> bool:
+    def may_assume(self, principal: Principal, role: Entity, context: RequestContext = NO_CONTEXT) -> bool:
         """Return True if the role's trust policy admits `principal`, and no policy denies sts:AssumeRole.
 
         A trust policy that names only the account leaves the decision to the principal's own policies.
@@ -158,14 +147,14 @@ class Identities:
             return False
         return any(by_name) or (any(by_account) and own is True)
 
-    def extract(self, action: str) -> dict[str, Any]:
+    def extract(self, action: str) -> IdentityDocument:
         """Return a document that decides `action` as this one does, and omits those who may never perform it.
 
         It has no groups, so that every release can read it: their policies are attached to their members. Its `tags`
         are those of its users and roles.
         """
-        extracted: dict[str, Any] = {"account": self.account, "users": {}, "roles": {}, "policies": {}}
-        for kind in ("users", "roles"):
+        extracted: IdentityDocument = {"account": self.account, "users": {}, "roles": {}, "policies": {}}
+        for kind in _PRINCIPAL_KINDS:
             for name, entity in self._document[kind].items():
                 policies = {key: text for key, text in self._list_policies(entity) if _list_effects(text, action)}
                 if not any(True in _list_effects(text, action) for text in policies.values()):
@@ -179,19 +168,19 @@ class Identities:
                 for key, text in policies.items():
                     extracted["policies"][key] = {"versions": {"v1": text}, "default": "v1"}
         extracted["keys"] = {
-            key_id: {name: key[name] for name in ("user", "secret", "status")}
+            key_id: AccessKey(user=key["user"], secret=key["secret"], status=key["status"])
             for key_id, key in self._document["keys"].items()
             if key["status"] == "Active" and key["user"] in extracted["users"]
         }
         extracted["session_key"] = self._document["session_key"] if extracted["roles"] else ""
         if self._tags is not None:
-            arns = (entity["arn"] for kind in ("users", "roles") for entity in extracted[kind].values())
+            arns = (entity["arn"] for kind in _PRINCIPAL_KINDS for entity in extracted[kind].values())
             extracted["tags"] = {arn: self._tags[arn] for arn in arns if arn in self._tags}
         return extracted
 
-    def _find_entity(self, principal: Principal) -> Mapping[str, Any] | None:
+    def _find_entity(self, principal: Principal) -> Entity | None:
         """Return the principal's record, or None if it has been deleted."""
-        entity: Mapping[str, Any] | None = self._document[principal.kind].get(principal.name)
+        entity = self._document[principal.kind].get(principal.name)
         return entity if entity is not None and entity["id"] == principal.id else None
 
     def _evaluate(self, principal: Principal, action: str, resource: str, context: RequestContext) -> bool | None:
@@ -200,7 +189,7 @@ class Identities:
         statements = (s for _, text in self._list_policies(entity) for s in parse_stored_policy(text))
         return evaluate(statements, action, resource, context | self._describe_principal(principal, entity))
 
-    def _describe_principal(self, principal: Principal, entity: Mapping[str, Any]) -> RequestContext:
+    def _describe_principal(self, principal: Principal, entity: Entity) -> RequestContext:
         is_user = principal.kind == "users"
         values: dict[str, Values] = {
             "aws:username": (principal.name,) if is_user else (),
@@ -214,7 +203,7 @@ class Identities:
             return RequestContext(values)
         return RequestContext(values, {"aws:principaltag": self._tags.get(entity["arn"], {}).items()})
 
-    def _list_policies(self, entity: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    def _list_policies(self, entity: Entity) -> Iterator[tuple[str, str]]:
         """Yield a unique key and the text of each policy of a user or role, including those of its groups."""
         for owner in (entity, *(self._document["groups"][name] for name in get_groups(entity))):
             for name, text in get_inline_policies(owner).items():
@@ -242,6 +231,6 @@ class Identities:
         kind, name, entity_id, arn, secret, expires_s = json.loads(content)
         if now_s >= expires_s:
             raise ExpiredTokenError("the session token has expired")
-        if self._document[kind].get(name, {}).get("id") != entity_id:
+        if self._find_entity(principal := Principal(kind, name, entity_id, arn)) is None:
             raise CredentialsError("the session token's role is unknown")
-        return Principal(kind, name, entity_id, arn), secret
+        return principal, secret

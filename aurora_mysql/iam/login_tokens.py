@@ -15,11 +15,11 @@ The field names of a cluster's login settings are part of the stored format:
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
 from urllib.parse import parse_qsl
 
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.iam.document import LoginSettings
 from aurora_mysql.iam.identities import CredentialsError, Identities, Principal
 from aurora_mysql.iam.request_context import Origin, describe_request, describe_request_tags, describe_resource
 from aurora_mysql.iam.signatures import Signature, SignatureError, SignedRequest, parse_signature
@@ -41,7 +41,7 @@ class LoginRefusedError(AuroraError):
 class TokenVerifier:
     """Checks the tokens of one cluster. `own_addresses` are accepted in addition to those in `settings`."""
 
-    def __init__(self, settings: Mapping[str, Any], own_addresses: Iterable[str] = ()) -> None:
+    def __init__(self, settings: LoginSettings, own_addresses: Iterable[str] = ()) -> None:
         self._identities = Identities(settings["identities"], settings["identities"].get("tags"))
         self._region, self._names = settings["region"], frozenset(settings["names"])
         self._addresses = frozenset(address.lower() for address in (*settings["addresses"], *own_addresses))

@@ -5,7 +5,8 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-from typing import Any
+
+from aurora_mysql.iam.document import ManagedPolicy
 
 #: The creation date that the API reports.
 _CREATED_S = 1_767_225_600
@@ -18,7 +19,7 @@ _NOTIFY = ("sns:ListSubscriptions", "sns:ListTopics", "sns:Publish")
 _LOAD_HISTORIES = "arn:aws:pi:*:*:metrics/rds/*"
 
 
-def _define(name: str, description: str, *grants: tuple[tuple[str, ...], str]) -> tuple[str, dict[str, Any]]:
+def _define(name: str, description: str, *grants: tuple[tuple[str, ...], str]) -> tuple[str, ManagedPolicy]:
     """Return the ARN and the record of a policy. `name` may start with a path. A grant is actions and a resource."""
     statements = [{"Effect": "Allow", "Action": actions, "Resource": resource} for actions, resource in grants]
     arn, (folders, slash, name) = f"arn:aws:iam::aws:policy/{name}", name.rpartition("/")

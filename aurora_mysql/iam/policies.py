@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any
 
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.iam.arns import find_arn_mistake
@@ -22,6 +21,7 @@ from aurora_mysql.iam.variables import (
     match_wildcards,
     negate,
 )
+from aurora_mysql.util.json_types import JsonObject, JsonValue
 
 MAX_POLICY_CHARS = 10_240
 _ELEMENTS = frozenset(("Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Principal", "Condition"))
@@ -127,25 +127,25 @@ def evaluate(
     return all(outcomes) if outcomes else None
 
 
-def list_services(principal: Any) -> tuple[str, ...]:
+def list_services(principal: JsonValue) -> tuple[str, ...]:
     """Return the services that a Principal element names, with "*" if it names everyone."""
     if not isinstance(principal, dict):
         return ("*",) if principal == "*" else ()
     return ("*",) if "*" in list_texts(principal.get("AWS")) else list_texts(principal.get("Service"))
 
 
-def list_texts(value: Any) -> tuple[str, ...]:
+def list_texts(value: JsonValue) -> tuple[str, ...]:
     """Return the strings of an element that is a string or a list, and has not been validated."""
     return tuple(item for item in (value if isinstance(value, list) else [value]) if isinstance(item, str))
 
 
-def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _build_object(pairs: list[tuple[str, JsonValue]]) -> JsonObject:
     if len(members := dict(pairs)) < len(pairs):
         raise PolicyError("an object of the policy has two members with the same name")
     return members
 
 
-def _parse_statement(statement: Any, is_trust_policy: bool) -> Statement:
+def _parse_statement(statement: JsonValue, is_trust_policy: bool) -> Statement:
     if not isinstance(statement, dict) or statement.get("Effect") not in ("Allow", "Deny"):
         raise PolicyError('each statement needs an Effect of "Allow" or "Deny"')
     # Ignoring an element such as NotPrincipal would allow more than the author intended.
@@ -176,13 +176,13 @@ def _check_variables(statement: Statement, version: str | None) -> None:
             raise PolicyError(f"{text[:200]!r} has a variable that is not of the form ${{aws:username}}")
 
 
-def _parse_element(statement: dict[str, Any], name: str) -> Patterns:
+def _parse_element(statement: JsonObject, name: str) -> Patterns:
     if (name in statement) == (f"Not{name}" in statement):
         raise PolicyError(f"each statement needs either {name} or Not{name}")
     return Patterns(_parse_strings(name, statement.get(name, statement.get(f"Not{name}"))), name not in statement)
 
 
-def _parse_principal(principal: Any) -> Patterns:
+def _parse_principal(principal: JsonValue) -> Patterns:
     """Return the AWS principals. Other kinds, such as services, never sign a request here."""
     if principal == "*":
         return Patterns(("*",))
@@ -191,13 +191,14 @@ def _parse_principal(principal: Any) -> Patterns:
     return Patterns(_parse_strings("Principal", principal["AWS"]) if "AWS" in principal else ())
 
 
-def _parse_strings(name: str, value: Any) -> tuple[str, ...]:
+def _parse_strings(name: str, value: JsonValue) -> tuple[str, ...]:
     values = value if isinstance(value, list) else [value]
-    if not values or not all(isinstance(item, str) and item for item in values):
+    texts = tuple(item for item in values if isinstance(item, str) and item)
+    if not texts or len(texts) < len(values):
         raise PolicyError(f"{name} must be a string or a list of strings")
-    if name != "Resource" and any(map(has_variable, values)):
+    if name != "Resource" and any(map(has_variable, texts)):
         raise PolicyError(f"{name} can't have policy variables")
     pattern, description = _FORMATS[name]
-    if not all(pattern.fullmatch(item) for item in values):
+    if not all(pattern.fullmatch(item) for item in texts):
         raise PolicyError(f"each {name} must be {description}")
-    return tuple(values)
+    return texts

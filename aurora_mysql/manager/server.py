@@ -9,7 +9,6 @@ import os
 import socket
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any
 
 from aiohttp import web
 
@@ -109,7 +108,7 @@ def _create_application(manager: Manager) -> web.Application:
     return application
 
 
-async def _keep_running(work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+async def _keep_running(work: Callable[[], Coroutine[object, None, None]]) -> None:
     while True:
         try:
             await work()

@@ -12,25 +12,26 @@ import shutil
 import tempfile
 import time
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.backup.new_cluster import prepare_directory
 from aurora_mysql.cluster.state.cluster_key import open_keyrings, unlock_cluster, unlock_root
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import get_exported_path, load_guards, read_guards, save_guards, write_guards
 from aurora_mysql.cluster.state.key_rotation import rotate
-from aurora_mysql.cluster.state.manager_dir import DEFAULT_KEY_FILE, ManagerDir
+from aurora_mysql.cluster.state.manager_dir import DEFAULT_KEY_FILE, ManagerContent, ManagerDir
 from aurora_mysql.cluster.state.sealed_files import read_sealed, write_sealed
+from aurora_mysql.cluster.state.snapshots import ExportedSnapshot
 from aurora_mysql.cluster.supervisor.shutdown import has_processes
 from aurora_mysql.encryption.local_key import LocalKey
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
-from aurora_mysql.manager.core.clusters import CLUSTERS, list_clusters
+from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, list_clusters
 from aurora_mysql.manager.core.replica_state import ReplicaState
-from aurora_mysql.manager.core.store import FORMAT_VERSION, Document, Store
+from aurora_mysql.manager.core.store import FORMAT_VERSION, Store
 from aurora_mysql.manager.services.backups.buckets import RETIRED_BUCKETS
-from aurora_mysql.manager.services.backups.files import ExportedSnapshot, copy_snapshot
+from aurora_mysql.manager.services.backups.files import copy_snapshot
 from aurora_mysql.manager.services.backups.records import SNAPSHOTS
+from aurora_mysql.manager.tables.document import Document, format_document, parse_document
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.util.durable_files import sync_directory, write_durably
@@ -62,7 +63,9 @@ def export_state(home: DataDir, export: Path, cluster_key: str) -> list[str]:
         notes.append("the export has access keys and secrets, and is not encrypted: keep it private")
     else:
         Keyrings([export]).write(open_keyrings(home).newest(root.id))
-    content = {"format_version": FORMAT_VERSION, "tables": document, "default_key": _try_read(default_key)}
+    # An earlier release imports a state only if it has the table of instances, even an empty one.
+    tables = {name: table for name, table in document.items() if table or name == INSTANCES}
+    content = {"format_version": FORMAT_VERSION, "tables": tables, "default_key": _try_read(default_key)}
     write_sealed(export / _STATE_FILE, json.dumps(content), root)
     return notes
 
@@ -76,7 +79,7 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
     _check_stopped_single_machine(home)
     content = _read_export(export, export_key or cluster_key)
     manager, root, guards = ManagerDir(home), _unlock(home, cluster_key), load_guards(get_exported_path(export))
-    document: Document = {CLUSTERS: {}, SNAPSHOTS: {}, **content["tables"]}
+    document = parse_document(json.dumps(content["tables"]))
     default_key = manager.root / DEFAULT_KEY_FILE
     has_other_key = content["default_key"] not in (None, _try_read(default_key))
     if has_other_key and default_key.exists() and manager.has_data():
@@ -91,7 +94,7 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
         notes = _fail_absent_clusters(manager, document)
         replaced = [manager.state_path, manager.root / _KEY_FILE, *([default_key] if has_other_key else [])]
         notes += _set_aside([path for path in replaced if path.exists()], manager)
-        if has_other_key:
+        if has_other_key and content["default_key"] is not None:
             write_durably(default_key, content["default_key"].encode(), mode=0o600)
         _write_state(manager, document, cluster_key)
         if guards is not None and home.exists():  # the instances start before the manager has published them
@@ -100,11 +103,11 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
     return notes
 
 
-def restore_state(content: dict[str, Any], home: DataDir) -> list[str]:
+def restore_state(content: ManagerContent, home: DataDir) -> list[str]:
     """Give a new cluster the manager's state from a bucket, and return what that state lacks. Raises AuroraError."""
     if content["format_version"] > FORMAT_VERSION:
         raise VolumeFormatError("the manager's state in the bucket was written by a newer version")
-    manager, document = ManagerDir(home), {CLUSTERS: {}, SNAPSHOTS: {}, **content["tables"]}
+    manager, document = ManagerDir(home), parse_document(json.dumps(content["tables"]))
     notes = [
         f"the API's snapshot {name}, which "
         + ("its cluster's bucket may have" if "stored_name" in record else "was not in the bucket")
@@ -121,7 +124,10 @@ def restore_state(content: dict[str, Any], home: DataDir) -> list[str]:
 
 
 def _write_state(manager: ManagerDir, document: Document, cluster_key: str) -> None:
-    state, key = ReplicaState(revision=1, tables=json.dumps(document)), manager.open_key(cluster_key, may_write=True)
+    state, key = (
+        ReplicaState(revision=1, tables=format_document(document)),
+        manager.open_key(cluster_key, may_write=True),
+    )
     write_sealed(manager.state_path, json.dumps({"format_version": FORMAT_VERSION, **state._asdict()}), key)
 
 
@@ -177,7 +183,7 @@ def _check_stopped_single_machine(home: DataDir) -> None:
         raise ConfigError(f"{home.root} is in use: run `aurora-mysql stop --data-dir {home.root}` first")
 
 
-def _read_export(export: Path, key: str) -> dict[str, Any]:
+def _read_export(export: Path, key: str) -> ManagerContent:
     keyrings, path = Keyrings([export]), export / _STATE_FILE
     root = next((unlock_root(keyrings, root_id, key=key) for root_id in keyrings.root_ids()), None)
     if (text := read_sealed(path, root)) is None:
@@ -186,7 +192,11 @@ def _read_export(export: Path, key: str) -> dict[str, Any]:
         content = json.loads(text)
         if content["format_version"] > FORMAT_VERSION:
             raise VolumeFormatError(f"{path} was written by a newer version")
-        return {"tables": dict(content["tables"]), "default_key": content["default_key"]}
+        return {
+            "format_version": content["format_version"],
+            "tables": dict(content["tables"]),
+            "default_key": content["default_key"],
+        }
     except (ValueError, KeyError, TypeError) as error:
         raise ConfigError(f"{path} is damaged: {error!r}") from None
 
@@ -199,7 +209,7 @@ def _copy_snapshot(name: str, snapshot_id: str, source: Path, target: Path) -> N
 def _fail_absent_clusters(manager: ManagerDir, document: Document) -> list[str]:
     """Give the API's clusters that have no data here the status "failed", in which they can only be deleted."""
     notes = []
-    document.pop(RETIRED_BUCKETS, None)  # their snapshots may have no other copy now
+    document[RETIRED_BUCKETS] = {}  # their snapshots may have no other copy now
     for name, cluster in list_clusters(manager, document).items():
         if not cluster.is_home and not cluster.directory.exists():
             record = document[CLUSTERS][name]

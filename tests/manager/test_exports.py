@@ -19,8 +19,8 @@ from botocore.exceptions import ClientError
 
 from aurora_mysql.backup import materialise
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.snapshots import SourceCluster
 from aurora_mysql.engine.columnstore.applier import Applier
-from aurora_mysql.manager.services.backups.files import SourceCluster
 from aurora_mysql.util.subprocesses import module_command
 from tests.support.cluster import wait_for
 from tests.support.column_samples import SESSION_SETUP, build_samples

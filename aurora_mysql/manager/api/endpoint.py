@@ -10,10 +10,10 @@ import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import Any
 from urllib.parse import parse_qsl
 
 from aiohttp import web
+from botocore.model import OperationModel
 
 from aurora_mysql.iam.identities import CredentialsError, ExpiredTokenError, Principal
 from aurora_mysql.iam.request_context import Origin
@@ -22,7 +22,7 @@ from aurora_mysql.manager.api import form_protocol, json_protocol
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.large_values import convert_value
-from aurora_mysql.manager.core.models import load_model
+from aurora_mysql.manager.core.models import Params, load_model
 
 log = logging.getLogger(__name__)
 
@@ -183,7 +183,7 @@ class _Exchange:
             raise self._refuse_size()
         return body
 
-    def decode(self, signed: SignedRequest, manager: Manager) -> tuple[Any, dict[str, Any]]:
+    def decode(self, signed: SignedRequest, manager: Manager) -> tuple[OperationModel, Params]:
         """Return the operation's model and the parameters."""
         model, pairs, body = load_model(self.service), list(signed.query), self._decompress(signed)
         if not _PROTOCOLS[self._protocol] & {model.protocol, *model.metadata.get("protocols", ())}:
@@ -208,7 +208,7 @@ class _Exchange:
             return operation, form_protocol.decode_form(operation.input_shape, pairs, is_ec2=self.service == "ec2")
         return operation, json_protocol.decode_body(operation.input_shape, body, is_cbor=self._protocol == _CBOR)
 
-    def encode_result(self, operation: Any, result: dict[str, Any]) -> web.Response:
+    def encode_result(self, operation: OperationModel, result: Params) -> web.Response:
         if self._protocol == _FORM:
             body = form_protocol.encode_result(operation, result, self.id, is_ec2=self.service == "ec2")
         else:

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any
 from xml.sax.saxutils import escape
 
+from botocore.model import OperationModel, Shape
+
 from aurora_mysql.manager.api.scalars import check_depth, parse_scalar, to_datetime
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 
 #: XML 1.0 can't represent these characters.
 _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 _MAX_NAME_PARTS = 16
 
 
-def decode_form(shape: Any, pairs: Iterable[tuple[str, str]], *, is_ec2: bool) -> dict[str, Any]:
+def decode_form(shape: Shape, pairs: Iterable[tuple[str, str]], *, is_ec2: bool) -> Params:
     """Return the parameters in a form's name-value pairs. Raises InvalidParameter."""
     tree: dict[str, Any] = {}
     for name, value in pairs:
@@ -29,7 +32,7 @@ def decode_form(shape: Any, pairs: Iterable[tuple[str, str]], *, is_ec2: bool) -
     return {} if shape is None else dict(_decode(shape, tree, "", is_ec2))
 
 
-def _decode(shape: Any, node: dict[str, Any], path: str, is_ec2: bool) -> Any:
+def _decode(shape: Shape, node: dict[str, Any], path: str, is_ec2: bool) -> Any:
     children = {name: child for name, child in node.items() if name}
     if node.get("") and shape.type_name in ("structure", "list", "map"):
         raise InvalidParameter(f"{path.rstrip('.')} is a {shape.type_name}, so it can't have a single value.")
@@ -64,12 +67,12 @@ def _list_items(children: dict[str, Any], path: str) -> list[dict[str, Any]]:
     return [children[number] for number in sorted(children, key=int)]
 
 
-def _get_form_name(name: str, member: Any, is_ec2: bool) -> str:
+def _get_form_name(name: str, member: Shape, is_ec2: bool) -> str:
     name = member.serialization.get("name", name)
     return str(member.serialization.get("queryName", name[0].upper() + name[1:]) if is_ec2 else name)
 
 
-def encode_result(operation: Any, result: Mapping[str, Any], request_id: str, *, is_ec2: bool) -> bytes:
+def encode_result(operation: OperationModel, result: Params, request_id: str, *, is_ec2: bool) -> bytes:
     shape = operation.output_shape
     content = "" if shape is None else _encode_content(shape, result)
     if is_ec2:
@@ -89,7 +92,7 @@ def encode_error(code: str, message: str, status: int, request_id: str, *, is_ec
     return _tag("ErrorResponse", _tag("Error", error) + _tag("RequestId", request_id)).encode()
 
 
-def _encode_content(shape: Any, value: Any) -> str:
+def _encode_content(shape: Shape, value: Any) -> str:
     kind = shape.type_name
     if kind == "structure":
         present = ((name, shape.members[name], item) for name, item in value.items() if item is not None)

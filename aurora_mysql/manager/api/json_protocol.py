@@ -8,12 +8,14 @@ import math
 from typing import Any
 
 import cbor2
+from botocore.model import Shape
 
 from aurora_mysql.manager.api.scalars import check_depth, check_integer, parse_scalar, to_datetime
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 
 
-def decode_body(shape: Any, body: bytes, *, is_cbor: bool) -> dict[str, Any]:
+def decode_body(shape: Shape, body: bytes, *, is_cbor: bool) -> Params:
     """Return the parameters in a request's body. Raises InvalidParameter."""
     try:
         document = {} if not body else cbor2.loads(body) if is_cbor else json.loads(body)
@@ -30,7 +32,7 @@ class _Decoder:
     def __init__(self, max_values: int) -> None:
         self._values_left = max_values
 
-    def decode(self, shape: Any, value: Any, path: str) -> Any:
+    def decode(self, shape: Shape, value: Any, path: str) -> Any:
         """Convert times and bytes. Most values of the wrong type are left for the validation to report."""
         self._values_left -= 1 + (len(value) if isinstance(value, str | bytes) else 0)
         if self._values_left < 0:
@@ -51,7 +53,7 @@ class _Decoder:
         return _decode_scalar(shape, value, path.rstrip("."))
 
 
-def _decode_scalar(shape: Any, value: Any, path: str) -> Any:
+def _decode_scalar(shape: Shape, value: Any, path: str) -> object:
     kind = shape.type_name
     try:
         if kind == "timestamp":
@@ -71,13 +73,13 @@ def _decode_scalar(shape: Any, value: Any, path: str) -> Any:
     raise InvalidParameter(f"{path} is not a valid {kind}.")
 
 
-def encode_body(shape: Any, result: dict[str, Any], *, is_cbor: bool, **extra: str) -> bytes:
+def encode_body(shape: Shape, result: Params, *, is_cbor: bool, **extra: str) -> bytes:
     """Return the body of a response. `extra` has members that are not in the shape."""
     document = ({} if shape is None else _encode(shape, result, is_cbor)) | extra
     return cbor2.dumps(document) if is_cbor else json.dumps(document).encode()
 
 
-def _encode(shape: Any, value: Any, is_cbor: bool) -> Any:
+def _encode(shape: Shape, value: Any, is_cbor: bool) -> Any:
     kind = shape.type_name
     if value is None:
         return None

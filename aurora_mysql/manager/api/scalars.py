@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import base64
 from datetime import UTC, datetime
-from typing import Any
+
+from botocore.model import Shape
 
 from aurora_mysql.manager.core.errors import InvalidParameter
 
@@ -18,7 +19,7 @@ def check_depth(path: str) -> None:
         raise InvalidParameter(f"Parameters may be nested at most {_MAX_DEPTH} levels deep.")
 
 
-def check_integer(shape: Any, value: int, path: str) -> int:
+def check_integer(shape: Shape, value: int, path: str) -> int:
     """Return `value` if the shape's type can hold it. Raises InvalidParameter."""
     limit = 1 << _INTEGER_BITS[shape.type_name] - 1
     if isinstance(value, bool) or not -limit <= value < limit:
@@ -35,7 +36,7 @@ def to_datetime(value: datetime | float | str) -> datetime:
     return datetime.fromtimestamp(value, UTC)
 
 
-def parse_scalar(shape: Any, text: str, path: str) -> Any:
+def parse_scalar(shape: Shape, text: str, path: str) -> str | bytes | float | datetime:
     """Return the value that `text` stands for. Raises InvalidParameter."""
     kind = shape.type_name
     try:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
+from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.iam.identities import Principal
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params
+from aurora_mysql.manager.core.context import Call, Manager
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.models import Params
 
 #: IAM actions for what AWS has no API for. They don't start with "rds:", so that a policy that allows `rds:Describe*`
 #: doesn't reveal the text of statements. Their resource is the cluster's ARN.
@@ -26,10 +27,10 @@ class UserAccess:
     manager: Manager
     principal: Principal
 
-    async def call_rds(self, action: str, **params: Any) -> Params:
+    async def call_rds(self, action: str, **params: object) -> Params:
         return await self.manager.invoke(self.principal, "rds", action, params)
 
-    async def list_rds(self, action: str, member: str, **params: Any) -> list[Params]:
+    async def list_rds(self, action: str, member: str, **params: object) -> list[Params]:
         """Return `member` of all pages of an action's result."""
         result = await self.call_rds(action, **params)
         items = list(result[member])
@@ -41,7 +42,7 @@ class UserAccess:
     def is_allowed(self, action: str, resource: str) -> bool:
         return Call(self.manager, self.principal, {}).is_allowed(action, resource)
 
-    def require(self, action: str, resource: str, **params: Any) -> None:
+    def require(self, action: str, resource: str, **params: object) -> None:
         """Raise AccessDenied unless the user may perform `action`. Conditions see the parameters in `params`."""
         Call(self.manager, self.principal, params).require(action, resource)
 
@@ -79,7 +80,6 @@ class ClusterAccess:
         filters = [{"Name": "db-cluster-id", "Values": [self.name]}]
         return await self.user.list_rds("DescribeDBInstances", "DBInstances", Filters=filters)
 
-    async def fetch_status(self) -> Params:
+    async def fetch_status(self) -> StatusDocument:
         """Return the supervisor's status document. Raises ControlError."""
-        status: Params = await self.ref.fetch_status(_STATUS_TIMEOUT_S)
-        return status
+        return await self.ref.fetch_status(_STATUS_TIMEOUT_S)

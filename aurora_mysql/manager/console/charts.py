@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.manager.console.access import ClusterAccess
 from aurora_mysql.manager.console.formatting import to_seconds
-from aurora_mysql.manager.core.context import Params
+from aurora_mysql.manager.core.models import Params
 
 #: By label, the length of a time range and the period of its points, in seconds.
 RANGES = {"5 min": (300, 5), "1 hour": (3600, 30), "6 hours": (6 * 3600, 120), "1 day": (86400, 600)}

@@ -10,8 +10,8 @@ from aurora_mysql.manager.console.access import KILL_SESSION, LIST_SESSIONS, Clu
 from aurora_mysql.manager.console.activity import ClusterReader
 from aurora_mysql.manager.console.formatting import format_age, parse_time
 from aurora_mysql.manager.core.clusters import INSTANCES
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.util.display import format_time
 
 Form = Mapping[str, str]

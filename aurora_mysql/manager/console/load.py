@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from urllib.parse import urlencode
 
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.engine.waits import Wait
 from aurora_mysql.load_history.advice import build_plan_request, find_plan_obstacle
 from aurora_mysql.load_history.model import Statement
@@ -15,8 +16,8 @@ from aurora_mysql.load_history.report import build_report
 from aurora_mysql.load_history.summary import Grid, Selection, Summary, list_missing
 from aurora_mysql.manager.console.access import LIST_SESSIONS, ClusterAccess
 from aurora_mysql.manager.console.formatting import parse_time
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.pi.access import summarize_cluster
 
 #: By label, the length of a time range in seconds.
@@ -84,7 +85,9 @@ async def _explain(cluster: ClusterAccess, statement: Statement) -> Params:
     if variables["plan_problem"] is None:
         request = build_plan_request(statement)
         try:
-            variables["plan"] = await cluster.ref.call("supervisor", "run_sql", timeout_s=_PLAN_TIMEOUT_S, **request)
+            variables["plan"] = await cluster.ref.call(
+                "supervisor", SupervisorRpc.run_sql(**request), timeout_s=_PLAN_TIMEOUT_S
+            )
         except ControlError as error:
             variables["plan_problem"] = f"There is no plan: {error}"
     return variables

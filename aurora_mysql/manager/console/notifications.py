@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.manager.console.access import UserAccess
-from aurora_mysql.manager.core.context import Params
+from aurora_mysql.manager.core.models import Params
 
 
 async def load_notifications(user: UserAccess) -> Params:

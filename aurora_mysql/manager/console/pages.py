@@ -10,14 +10,16 @@ from dataclasses import dataclass
 
 from aurora_mysql.cluster.commands.health import assess_health, list_archive_problems
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.status_document import CopyDocument, StatusDocument
 from aurora_mysql.manager.console import activity, charts
 from aurora_mysql.manager.console.access import KILL_SESSION, LIST_SESSIONS, LIST_STATEMENTS, ClusterAccess, UserAccess
 from aurora_mysql.manager.console.formatting import to_seconds
 from aurora_mysql.manager.console.load import load_history
 from aurora_mysql.manager.console.placement import Placement
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds.dns_names import name_status_endpoints
+from aurora_mysql.manager.services.rds.observer import index_members
 from aurora_mysql.network.roster import ZONES
 
 Query = Mapping[str, str]
@@ -35,23 +37,23 @@ async def load_clusters(user: UserAccess) -> Params:
     return {"clusters": [(cluster, health) for cluster, (_, health) in zip(clusters, statuses, strict=True)]}
 
 
-async def _fetch_health(cluster: ClusterAccess) -> tuple[Params, Params | None]:
+async def _fetch_health(cluster: ClusterAccess) -> tuple[StatusDocument | None, Mapping[str, object] | None]:
     """Return the status document, which may be empty, and the health, which is None if nothing should be running."""
     try:
         status = await cluster.fetch_status()
     except ControlError as error:
         should_run = cluster.instance_names and cluster.description["Status"] == "available"
-        return {}, {"state": "unknown", "problems": [str(error)]} if should_run else None
+        return None, {"state": "unknown", "problems": [str(error)]} if should_run else None
     return status, assess_health(status)
 
 
 async def _load_overview(cluster: ClusterAccess, query: Query) -> Params:
     instances, (status, health) = await asyncio.gather(cluster.list_instances(), _fetch_health(cluster))
-    if status:
+    variables: Params = {"zones": group_by_zone(instances, status), "health": health, "status": {}}
+    if status is not None:
         manager, name = cluster.user.manager, cluster.description["DBClusterIdentifier"]
-        status = status | {"endpoints": name_status_endpoints(manager, name, status["endpoints"])}
-    variables: Params = {"zones": group_by_zone(instances, status), "health": health, "status": status}
-    copies = (status.get("volume") or {}).get("copies", ())
+        variables["status"] = {**status, "endpoints": name_status_endpoints(manager, name, status["endpoints"])}
+    copies = _list_copies(status)
     variables["placement"] = await cluster.user.manager.get_component(Placement).describe(copies)
     try:
         return variables | {"charts": await charts.load_charts(cluster, charts.OVERVIEW, charts.DEFAULT_RANGE)}
@@ -59,18 +61,24 @@ async def _load_overview(cluster: ClusterAccess, query: Query) -> Params:
         return variables | {"charts": [], "charts_problem": error.message}
 
 
-def group_by_zone(instances: list[Params], status: Params) -> dict[str, dict[str, list[Params]]]:
+def group_by_zone(
+    instances: list[Params], status: StatusDocument | None
+) -> dict[str, dict[str, list[Mapping[str, object]]]]:
     """Return the instances and storage copies of each zone. An instance's `live` is its entry in the status."""
-    running = {item["id"]: item for item in status.get("instances", ())}
-    copies = (status.get("volume") or {}).get("copies", ())
-    zones: dict[str, dict[str, list[Params]]] = {zone: {"instances": [], "copies": []} for zone in ZONES}
+    running = index_members(status)
+    copies = _list_copies(status)
+    zones: dict[str, dict[str, list[Mapping[str, object]]]] = {zone: {"instances": [], "copies": []} for zone in ZONES}
     for instance in instances:
-        live = running.get(instance["DBInstanceIdentifier"], {})
+        live: Mapping[str, object] = running.get(instance["DBInstanceIdentifier"], {})
         zone = f"az-{instance['AvailabilityZone'][-1]}"  # the API calls az-a, for example, us-east-1a
         zones.setdefault(zone, {"instances": [], "copies": []})["instances"].append({**instance, "live": live})
     for copy in copies:
         zones.setdefault(copy["az"], {"instances": [], "copies": []})["copies"].append(copy)
     return zones
+
+
+def _list_copies(status: StatusDocument | None) -> list[CopyDocument]:
+    return status["volume"]["copies"] if status and status["volume"] else []
 
 
 async def _load_metrics(cluster: ClusterAccess, query: Query) -> Params:
@@ -118,7 +126,7 @@ async def _load_backups(cluster: ClusterAccess, query: Query) -> Params:
         cluster.user.list_rds("DescribeDBClusterSnapshots", "DBClusterSnapshots", DBClusterIdentifier=cluster.name),
         _fetch_health(cluster),
     )
-    archive = (status.get("volume") or {}).get("archive") or {}
+    archive = status["volume"].get("archive") if status and status["volume"] else None
     now_s = time.time()
     restore_from, backtrack_from = map(cluster.description.get, ("EarliestRestorableTime", "EarliestBacktrackTime"))
     dated = [{**item, "time_s": to_seconds(item.get("SnapshotCreateTime") or now_s)} for item in snapshots]
@@ -127,8 +135,10 @@ async def _load_backups(cluster: ClusterAccess, query: Query) -> Params:
         "start_s": restore_from and math.ceil(to_seconds(restore_from)),
         "backtrack_s": backtrack_from and min(int(to_seconds(backtrack_from)), int(now_s)),
         "end_s": int(now_s),
-        "archive": archive,
-        "backup_problems": list_archive_problems(archive) or list(filter(None, [archive.get("error")])),
+        "archive": archive or {},
+        "backup_problems": []
+        if archive is None
+        else list_archive_problems(archive) or list(filter(None, [archive["error"]])),
     }
 
 

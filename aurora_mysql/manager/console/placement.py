@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.cluster.process.status_document import CopyDocument
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.util.background_probe import BackgroundProbe
 
 _PROBE_INTERVAL_S, _PROBE_TIMEOUT_S = 60.0, 0.2
@@ -19,7 +20,7 @@ class Placement:
     def __init__(self, _: Manager) -> None:
         self._probe = BackgroundProbe[str, int | None]("copy-device", _PROBE_INTERVAL_S)
 
-    async def describe(self, copies: Sequence[Params]) -> str | None:
+    async def describe(self, copies: Sequence[CopyDocument]) -> str | None:
         """Return a notice if the copies in a volume's status are all on this machine, and otherwise None."""
         if not copies or any(copy.get("machine") for copy in copies):
             return None
@@ -34,7 +35,7 @@ def _read_device(path: str) -> int | None:
         return None  # the copy's own state reports the failure
 
 
-def describe_shared_disks(copies: Sequence[Params], devices: Mapping[str, int | None]) -> str:
+def describe_shared_disks(copies: Sequence[CopyDocument], devices: Mapping[str, int | None]) -> str:
     """Return the notice for copies on one machine. `devices` has the file system of each path, if it is known."""
     zones_by_device: dict[int, set[str]] = {}
     for copy in copies:

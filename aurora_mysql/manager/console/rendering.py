@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import jinja2
 from aiohttp import web
@@ -34,7 +34,7 @@ _ENVIRONMENT.filters.update(
 )
 
 
-def render(template: str, variables: dict[str, Any], status: int = 200) -> web.Response:
+def render(template: str, variables: Mapping[str, object], status: int = 200) -> web.Response:
     # A statement's text may contain bytes that are not UTF-8.
     body = _ENVIRONMENT.get_template(f"{template}.html").render(variables).encode(errors="replace")
     return web.Response(status=status, body=body, content_type="text/html", charset="utf-8")

@@ -22,8 +22,9 @@ from aurora_mysql.manager.console.notifications import load_notifications
 from aurora_mysql.manager.console.pages import CLUSTER_PAGES, load_clusters
 from aurora_mysql.manager.console.rendering import render
 from aurora_mysql.manager.core.certificate import ManagerCertificate
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 
 log = logging.getLogger(__name__)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from aurora_mysql.iam.request_context import (
     NO_CONTEXT,
@@ -12,8 +11,9 @@ from aurora_mysql.iam.request_context import (
     describe_request_tags,
     describe_resource,
 )
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import MAX_TAGS, get_tags_by_arn
+from aurora_mysql.manager.tables.document import Document
 
 #: Authorization comes before the limits on tags are checked. A request with more has unknown tags.
 _MAX_REQUEST_TAGS = 4 * MAX_TAGS
@@ -26,7 +26,7 @@ _PARAMETER_KEYS = {
 
 
 def describe_call(
-    document: Document, running_action: str, params: Mapping[str, Any], action: str, resource: str
+    document: Document, running_action: str, params: Params, action: str, resource: str
 ) -> RequestContext:
     """Return the keys for the permission `action` on `resource`, which a call of `running_action` needs."""
     service = running_action.partition(":")[0]
@@ -46,7 +46,7 @@ def _find_tagged_arn(resource: str) -> str:
     return ":".join(resource.split(":", 7)[:7]) if resource.startswith("arn:aws:logs:") else resource
 
 
-def _describe_tags(params: Mapping[str, Any]) -> RequestContext:
+def _describe_tags(params: Params) -> RequestContext:
     """Read the tags in any of the services' forms: a map, a list of Key and Value, or a list of keys."""
     collections = [params.get(name) or () for name in ("Tags", "tags", "TagKeys", "tagKeys")]
     collections += [specification.get("Tags", ()) for specification in params.get("TagSpecifications", ())]

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, cast
 
 from aurora_mysql.cluster.state.config import ClusterConfig
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.managed_settings import SettingsName
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.iam.identities import Identities, Principal
@@ -17,13 +17,13 @@ from aurora_mysql.manager.core.clusters import ClusterRef, list_clusters
 from aurora_mysql.manager.core.condition_keys import describe_call
 from aurora_mysql.manager.core.errors import AccessDenied, ApiError, InvalidParameter
 from aurora_mysql.manager.core.large_values import convert_value
-from aurora_mysql.manager.core.models import load_model, validate_parameters
-from aurora_mysql.manager.core.store import Document, Store
+from aurora_mysql.manager.core.models import Params, load_model, validate_parameters
+from aurora_mysql.manager.core.store import Store
 from aurora_mysql.manager.core.tags import get_tags_by_arn
+from aurora_mysql.manager.tables.document import Document
 
 T = TypeVar("T")
-#: Parameters and results have the structure that boto3 uses. A time is a `datetime`, or in a result also Unix seconds.
-Params = dict[str, Any]
+S = TypeVar("S", bound=Mapping[str, object])
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,18 +88,18 @@ class Service:
         on_start: awaited before the API listens. They must be repeatable.
         tasks: run as long as the manager does. A task that fails is logged and started again.
         machine_tasks: like `tasks`, but they also run on managers that don't lead, and must not change the state.
-        machine_requests: by name, the functions that answer `Manager.ask_machines` with plain values.
-        settings: by file name, functions that derive a cluster's managed settings from the state.
+        machine_requests: by name, the functions that `MachineRequest.register` has added.
+        settings: by file name, the functions that :meth:`add_settings` has added.
         describe_keys: returns the service's own condition keys for a permission, given its action and resource.
     """
 
     name: str
     actions: dict[str, Action] = field(default_factory=dict)
     on_start: list[Callable[[Manager], Awaitable[None]]] = field(default_factory=list)
-    tasks: list[Callable[[Manager], Coroutine[Any, Any, None]]] = field(default_factory=list)
-    machine_tasks: list[Callable[[Manager], Coroutine[Any, Any, None]]] = field(default_factory=list)
+    tasks: list[Callable[[Manager], Coroutine[object, None, None]]] = field(default_factory=list)
+    machine_tasks: list[Callable[[Manager], Coroutine[object, None, None]]] = field(default_factory=list)
     machine_requests: dict[str, Callable[[Manager, Any], Awaitable[Any]]] = field(default_factory=dict)
-    settings: dict[str, Callable[[Manager, ClusterRef], Settings]] = field(default_factory=dict)
+    settings: dict[str, Callable[[Manager, ClusterRef], Mapping[str, object] | None]] = field(default_factory=dict)
     describe_keys: Callable[[Call, str, str], RequestContext] | None = None
 
     def action(
@@ -112,6 +112,10 @@ class Service:
             return handler
 
         return register
+
+    def add_settings(self, name: SettingsName[S], derive: Callable[[Manager, ClusterRef], S | None]) -> None:
+        """Register the function that derives a file of a cluster's managed settings from the state."""
+        self.settings[name] = derive
 
 
 class Manager:
@@ -136,8 +140,8 @@ class Manager:
             self.actions.setdefault(service.name, {}).update(service.actions)
         self.has_several_machines = False
         self.forward: Callable[[Principal | None, str, str, Params], Awaitable[Params]] | None = None
-        self.ask_machines: Callable[[str, Any], Awaitable[list[Any]]] | None = None
-        self.ask_machine: Callable[[str, str, Any], Awaitable[Any]] | None = None
+        self.ask_machines: Callable[[str, object], Awaitable[list[Any]]] | None = None
+        self.ask_machine: Callable[[str, str, object], Awaitable[Any]] | None = None
         self._components: dict[object, object] = {}
 
     @property
@@ -152,7 +156,7 @@ class Manager:
 
     @property
     def account(self) -> str:
-        return str(self.document["iam"]["account"])
+        return self.document["iam"]["account"]
 
     @property
     def clusters(self) -> dict[str, ClusterRef]:
@@ -168,14 +172,6 @@ class Manager:
         if create not in self._components:
             self._components[create] = create(self)
         return cast(T, self._components[create])
-
-    async def ask_all(self, name: str, request: Any) -> list[Any]:
-        """Return the answers to a machine request, from this manager and from those of all reachable machines."""
-        if self.ask_machines is not None:
-            return await self.ask_machines(name, request)
-        return [
-            await next(it.machine_requests[name] for it in self.services if name in it.machine_requests)(self, request)
-        ]
 
     async def invoke(self, principal: Principal | None, service: str, name: str, params: Params) -> Params:
         """Validate, authorize and run an action. Raises ApiError."""

@@ -9,10 +9,11 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 
 #: Also the default, where AWS has 100: most listings then fit in one page, which a client that doesn't page relies on.
 MAX_PAGE_ITEMS = 1000
@@ -22,13 +23,13 @@ T = TypeVar("T")
 SortKey = tuple[str | float, ...]
 
 
-def by_members(*names: str) -> Callable[[dict[str, Any]], SortKey]:
+def by_members(*names: str) -> Callable[[Mapping[str, Any]], SortKey]:
     """Return a function that takes an item's sort key from these members."""
     return lambda item: tuple(item[name] for name in names)
 
 
 def paginate(
-    params: dict[str, Any],
+    params: Params,
     member: str,
     items: Sequence[T],
     key: Callable[[T], SortKey],
@@ -36,7 +37,7 @@ def paginate(
     is_descending: bool = False,
     token: str = "Marker",
     limit: str = "MaxRecords",
-) -> dict[str, Any]:
+) -> Params:
     """Return a result with one page of `items` in `member`, ordered by `key`, which must be unique.
 
     `token` and `limit` are the action's parameter names. Raises InvalidParameter.

@@ -7,7 +7,7 @@ continues from the newest version among them. A change counts once a majority ha
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypedDict
 
 
 class Ballot(NamedTuple):
@@ -15,6 +15,15 @@ class Ballot(NamedTuple):
 
     number: int = 0
     machine: str = ""
+
+
+class ReplicaFields(TypedDict, total=False):
+    """A :class:`ReplicaState` as it is stored and sent."""
+
+    promised: tuple[int, str]
+    ballot: tuple[int, str]
+    revision: int
+    tables: str
 
 
 class ReplicaState(NamedTuple):
@@ -35,10 +44,13 @@ class ReplicaState(NamedTuple):
     def version(self) -> tuple[Ballot, int]:
         return self.ballot, self.revision
 
+    def to_json(self) -> ReplicaFields:
+        return ReplicaFields(promised=self.promised, ballot=self.ballot, revision=self.revision, tables=self.tables)
+
     @classmethod
-    def from_json(cls, fields: Mapping[str, Any]) -> ReplicaState:
-        ballots = (Ballot(*fields.get(name, ())) for name in ("promised", "ballot"))
-        return cls(next(ballots), next(ballots), fields.get("revision", 0), fields.get("tables", "{}"))
+    def from_json(cls, fields: ReplicaFields) -> ReplicaState:
+        promised, ballot = Ballot(*fields.get("promised", ())), Ballot(*fields.get("ballot", ()))
+        return cls(promised, ballot, fields.get("revision", 0), fields.get("tables", "{}"))
 
 
 def promise(own: ReplicaState, ballot: Ballot) -> ReplicaState:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
+from collections.abc import Mapping
 
+from aurora_mysql.cluster.process.instance_rpc import SettingsRpc
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
-from aurora_mysql.cluster.state.managed_settings import RELOAD, ManagedSettings, Settings
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.cluster.state.manager_dir import MANAGER, MANAGER_PEERS
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
@@ -31,7 +33,7 @@ class SettingsPublisher:
         self._locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._failing: set[str] = set()
         #: By resource id.
-        self._published: dict[str, dict[str, Settings]] = {}
+        self._published: dict[str, dict[str, Mapping[str, object] | None]] = {}
 
     async def publish_all(self, *, retry: bool = False) -> None:
         """Publish the changes of all clusters. Without `retry`, skip those that failed, since they may be slow too."""
@@ -82,7 +84,7 @@ class SettingsPublisher:
             await asyncio.gather(*(_request_reload(cluster, name) for name in names))
             self._published[cluster.resource_id] = wanted
 
-    def _write(self, cluster: ClusterRef, wanted: dict[str, Settings]) -> None:
+    def _write(self, cluster: ClusterRef, wanted: dict[str, Mapping[str, object] | None]) -> None:
         key = self._manager.config.encryption_key if cluster.is_home else ""
         files = ManagedSettings(cluster.directory, unlock_cluster(cluster.directory, cluster.directory.load(), key=key))
         published = self._published.get(cluster.resource_id, {})
@@ -92,10 +94,10 @@ class SettingsPublisher:
 
 
 async def _request_reload(cluster: ClusterRef, process: str) -> None:
-    if not (cluster.directory.find_process(process) or {}).get("control_port"):
+    if not cluster.directory.find_control_port(process):
         return  # it reads the files when it starts
     try:
-        await cluster.call(process, RELOAD, timeout_s=_RELOAD_TIMEOUT_S)
+        await cluster.call(process, SettingsRpc.reload_settings(), timeout_s=_RELOAD_TIMEOUT_S)
     except ControlError as error:
         # The gateway, and processes of an earlier release, don't know the request.
         level = logging.WARNING if isinstance(error, NoResponseError) else logging.DEBUG

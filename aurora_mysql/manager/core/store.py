@@ -4,23 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.cluster.state.sealed_files import read_sealed, write_sealed
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import VolumeFormatError
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.replica_state import ReplicaState
+from aurora_mysql.manager.tables.document import Document, format_document, parse_document
 
 FORMAT_VERSION = 1
 MAX_STATE_BYTES = 8 << 20
-
-#: Tables by name, such as "rds.clusters". A table that has never been written is empty.
-Document = dict[str, dict[str, Any]]
 
 
 class Store:
@@ -42,7 +38,7 @@ class Store:
         if stored.get("format_version", FORMAT_VERSION) > FORMAT_VERSION:
             raise VolumeFormatError(f"{path} was written by a newer version")
         self.state = ReplicaState.from_json(stored)
-        self.document = _parse(self.state.tables)
+        self.document = parse_document(self.state.tables)
 
     @property
     def revision(self) -> int:
@@ -64,9 +60,9 @@ class Store:
         async with self._change_lock:
             async with self._write_lock:  # a change that was cancelled may still be writing
                 before = self.state.tables
-            draft = _parse(before)
+            draft = parse_document(before)
             yield draft
-            text = json.dumps({name: table for name, table in draft.items() if table})
+            text = format_document(draft)
             if text == before:
                 return
             if len(text) > max(MAX_STATE_BYTES, len(before)):
@@ -90,7 +86,7 @@ class Store:
                 except OSError as error:
                     message = f"The change can't be stored: {error.strerror}."
                     raise ApiError("ServiceUnavailable", message, status=503) from None
-                self.state, self.document = state, _parse(state.tables)
+                self.state, self.document = state, parse_document(state.tables)
             return state
 
     async def wait_for_change(self, revision: int, timeout_s: float) -> None:
@@ -106,7 +102,3 @@ class Store:
         changed.set()
         for listener in self.listeners:
             await listener()
-
-
-def _parse(text: str) -> Document:
-    return defaultdict(dict, json.loads(text))

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import Final
 
 from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.tables.document import Document
 
 MAX_TAGS, MAX_KEY_CHARS, MAX_VALUE_CHARS = 50, 128, 256
-_TABLE = "tags"
+_TABLE: Final = "tags"
 
 
-def get_tags_by_arn(document: Document) -> Mapping[str, Mapping[str, str]]:
+def get_tags_by_arn(document: Document) -> Mapping[str, dict[str, str]]:
     return document[_TABLE]
 
 

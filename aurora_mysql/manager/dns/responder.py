@@ -131,7 +131,8 @@ class _Responder:
 def _bind_configured(manager: Manager) -> tuple[socket.socket, socket.socket]:
     """Bind the configured port. For port 0, try that of the last start, and then free ones."""
     host, fixed_port = manager.config.dns_host, manager.config.dns_port
-    port, attempts = fixed_port or (manager.directory.read_address() or {}).get("dns_port") or free_port(host), 1
+    last = None if fixed_port else manager.directory.read_address()
+    port, attempts = fixed_port or (last and last.get("dns_port")) or free_port(host), 1
     while True:
         try:
             return _bind(host, port)

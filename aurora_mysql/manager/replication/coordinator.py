@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeVar
 
 from aurora_mysql.cluster.fleet.state import read_claim
 from aurora_mysql.cluster.state.manager_dir import MANAGER_PEERS
 from aurora_mysql.iam.identities import Principal
 from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.manager.core import replica_state
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.replica_state import Ballot, ReplicaState
+from aurora_mysql.manager.core.machine_requests import MachineRequest
+from aurora_mysql.manager.core.models import Params
+from aurora_mysql.manager.core.replica_state import Ballot, ReplicaFields, ReplicaState
 from aurora_mysql.manager.replication.leader import Leader
 from aurora_mysql.manager.replication.peers import PeerServer, call_peer
 from aurora_mysql.network.node_directory import NodeDirectory
@@ -34,6 +36,15 @@ _REPLICA_TIMEOUT_S, _MACHINE_REQUEST_TIMEOUT_S, _FORWARD_TIMEOUT_S = 4.0, 10.0, 
 _INVOKE, _INVOKE_FROM = "invoke", "invoke_from"
 #: Managers recognize this text in the answers of other versions.
 _UNKNOWN_REQUEST = "The manager of {machine} doesn't know the request {operation}."
+
+
+#: The first answers with the promised ballot and the revision, and the others are the two phases of Paxos.
+_VERSION = MachineRequest[None, tuple[tuple[int, str], int]]("version")
+_PROMISE = MachineRequest[Ballot, ReplicaFields]("promise")
+_OFFER = MachineRequest[ReplicaFields, tuple[int, str]]("offer")
+
+A = TypeVar("A")
+R = TypeVar("R")
 
 
 class Coordinator:
@@ -114,7 +125,7 @@ class Coordinator:
 
         async def is_different(machine: str, state: ReplicaState) -> bool:
             try:
-                promised, revision = await self._call(machine, "version", None)
+                promised, revision = await self._call(machine, _VERSION, None)
             except OSError:
                 return False
             return (Ballot(*promised), revision) != state.version
@@ -138,28 +149,34 @@ class Coordinator:
         return self._node_dir.roster.is_majority(machines)
 
     async def request_promise(self, machine: str, ballot: Ballot) -> ReplicaState:
-        return ReplicaState.from_json(await self._call(machine, "promise", ballot))
+        return ReplicaState.from_json(await self._call(machine, _PROMISE, ballot))
 
     async def offer(self, machine: str, state: ReplicaState) -> Ballot:
-        return Ballot(*await self._call(machine, "offer", state._asdict()))
+        return Ballot(*await self._call(machine, _OFFER, state.to_json()))
 
-    async def _call(self, machine: str, operation: str, arguments: Any) -> Any:
+    async def _call(self, machine: str, request: MachineRequest[A, R], arguments: A) -> R:
         try:
-            if machine == self.own:
-                return await self._handle(operation, arguments, is_local=True)
-            token = self._home.token()
-            return await call_peer(self._node_dir, token, machine, operation, arguments, timeout_s=_REPLICA_TIMEOUT_S)
+            answer: R = await self._ask_machine(machine, request.name, arguments, _REPLICA_TIMEOUT_S, is_local=True)
         except ApiError as error:
             raise OSError(error.message) from None
+        return answer
 
-    async def _ask_machine(self, machine: str, operation: str, arguments: Any) -> Any:
+    async def _ask_machine(
+        self,
+        machine: str,
+        operation: str,
+        arguments: object,
+        timeout_s: float = _MACHINE_REQUEST_TIMEOUT_S,
+        *,
+        is_local: bool = False,
+    ) -> Any:
         if machine == self.own:
-            return await self._handle(operation, arguments)
+            return await self._handle(operation, arguments, is_local=is_local)
         request = self._node_dir, self._home.token(), machine, operation, arguments
-        return await call_peer(*request, timeout_s=_MACHINE_REQUEST_TIMEOUT_S)
+        return await call_peer(*request, timeout_s=timeout_s)
 
-    async def _ask_machines(self, operation: str, arguments: Any) -> list[Any]:
-        async def ask(machine: str) -> list[Any]:
+    async def _ask_machines(self, operation: str, arguments: object) -> list[object]:
+        async def ask(machine: str) -> list[object]:
             try:
                 return [await self._ask_machine(machine, operation, arguments)]
             except ApiError as error:
@@ -187,7 +204,7 @@ class Coordinator:
                     raise
         return await self._call_leader(machine, _INVOKE, arguments)
 
-    async def _call_leader(self, machine: str, operation: str, arguments: list[Any]) -> Params:
+    async def _call_leader(self, machine: str, operation: str, arguments: Sequence[object]) -> Params:
         try:
             request = self._node_dir, self._home.token(), machine, operation, arguments
             return dict(await call_peer(*request, timeout_s=_FORWARD_TIMEOUT_S))
@@ -197,13 +214,13 @@ class Coordinator:
 
     # -- requests from other managers -----------------------------------------------------------------------------
 
-    async def _handle(self, operation: str, arguments: Any, *, is_local: bool = False) -> Any:
+    async def _handle(self, operation: str, arguments: Any, *, is_local: bool = False) -> object:
         store = self._store
-        if operation == "version":
+        if operation == _VERSION.name:
             return store.state.promised, store.state.revision if store.state.ballot == store.state.promised else 0
-        if operation == "promise":
-            return (await store.update(lambda own: replica_state.promise(own, Ballot(*arguments))))._asdict()
-        if operation == "offer":
+        if operation == _PROMISE.name:
+            return (await store.update(lambda own: replica_state.promise(own, Ballot(*arguments)))).to_json()
+        if operation == _OFFER.name:
             state = await store.update(lambda own: replica_state.accept(own, ReplicaState.from_json(arguments)))
             if not is_local:
                 await store.notify()  # this machine's instances apply the change before the leader acknowledges it

@@ -29,7 +29,7 @@ _READ_TIMEOUT_S = 10.0
 class PeerServer(ConnectionServer):
     """Serves `handle(operation, arguments)` on a loopback port, to which this machine's gateway connects."""
 
-    def __init__(self, handle: Callable[[str, Any], Awaitable[Any]], token: str) -> None:
+    def __init__(self, handle: Callable[[str, Any], Awaitable[object]], token: str) -> None:
         super().__init__("manager", self._serve_connection, max_connections=256)
         self._handle, self._token = handle, token.encode()
 
@@ -50,7 +50,7 @@ class PeerServer(ConnectionServer):
 
 
 async def call_peer(
-    node_dir: NodeDirectory, token: str, machine: str, operation: str, arguments: Any, *, timeout_s: float
+    node_dir: NodeDirectory, token: str, machine: str, operation: str, arguments: object, *, timeout_s: float
 ) -> Any:
     """Return the result of a request to another machine's manager. Raises ApiError, or OSError without an answer."""
     if (target := node_dir.roster.find(machine)) is None:
@@ -69,7 +69,7 @@ async def call_peer(
     return result
 
 
-def _encode_message(value: Any) -> bytes:
+def _encode_message(value: object) -> bytes:
     body: bytes = msgpack.packb(value, datetime=True, unicode_errors="surrogatepass")
     return len(body).to_bytes(4, "big") + body
 

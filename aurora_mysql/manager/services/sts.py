@@ -6,8 +6,9 @@ import re
 import time
 
 from aurora_mysql.iam.identities import Principal, generate_id, generate_secret
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import AccessDenied, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 
 SERVICE = Service("sts")
 

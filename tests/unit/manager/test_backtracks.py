@@ -33,10 +33,10 @@ class StoreOwner:
 def test_resuming(tmp_path, monkeypatch, epoch, known, status, starts):
     manager, started, requests = StoreOwner(Store(tmp_path / "state", RootKey.generate())), [], dict(known)
 
-    async def call(_process, op, **args):
-        if op == "backtrack":
-            started.append(args["id"])
-            requests[args["id"]] = DONE
+    async def call(_process, request, **_):
+        if request.op == "backtrack":
+            started.append(request.args["id"])
+            requests[request.args["id"]] = DONE
         return {"epoch": epoch, "requests": requests}
 
     async def resume():

@@ -81,10 +81,10 @@ def api(tmp_path, monkeypatch):
         api.edit_state(settle)
         writers = api.writers = SimulatedWriters(api)
 
-        async def call(cluster, _process, op, /, timeout_s=0, **arguments):
-            if op not in ("run_sql", "log_position", "raise_counters"):
+        async def call(cluster, _process, request, /, timeout_s=0):
+            if request.op not in ("run_sql", "log_position", "raise_counters"):
                 raise ControlError("not running")
-            return await writers.call(cluster, op, **arguments)
+            return await writers.call(cluster, request.op, **request.args)
 
         monkeypatch.setattr(ClusterRef, "call", call)
         monkeypatch.setattr(statements, "LOCK_WAIT_S", -1)
@@ -109,7 +109,7 @@ async def run_switchover(manager, identifier):
                 if operation["kind"] == "statements":
                     await hooks.OPERATIONS["statements"](manager, cluster, operation["arguments"])
                 async with manager.store.change() as document:
-                    records.index_resources(document)[cluster.resource_id]["operations"].remove(operation)
+                    records.index_clusters(document)[cluster.resource_id]["operations"].remove(operation)
 
     async def switch():
         with contextlib.suppress(Crash):

@@ -323,8 +323,8 @@ def test_a_snapshot_is_restored_with_its_port_if_that_is_usable(home):
     [(1, {"Force": False}, False), (1, {}, False), (1, {"Force": True}, True), (0, {}, True)],
 )
 def test_a_backtrack_deletes_the_binary_log_only_by_force(home, monkeypatch, log_bin, force, is_accepted):
-    async def call(_cluster, _process, op, **_):
-        return {"run_sql": {"rows": [[log_bin]]}, "volume": {"epoch": 1}, "backtrack_state": None}[op]
+    async def call(_cluster, _process, request, **_):
+        return {"run_sql": {"rows": [[log_bin]]}, "volume": {"epoch": 1}, "backtrack_state": None}[request.op]
 
     monkeypatch.setattr(ClusterRef, "call", call)
     request = {**HOME, "BacktrackTo": datetime.now(UTC), **force}

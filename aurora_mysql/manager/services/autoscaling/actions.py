@@ -7,15 +7,15 @@ import time
 import uuid
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import Any
+from typing import Final, TypeVar
 
 from aurora_mysql.cluster.state.config import MAX_READERS
 from aurora_mysql.cluster.supervisor.auto_scaler import read_rules as read_configured_rules
 from aurora_mysql.manager.core.clusters import CLUSTERS
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import SortKey, by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.autoscaling.records import (
     ACTIVITIES,
@@ -28,19 +28,29 @@ from aurora_mysql.manager.services.autoscaling.records import (
     remove_target,
 )
 from aurora_mysql.manager.services.autoscaling.scaler import keep_scaling
-from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.tables.document import Document, select_fields
+from aurora_mysql.manager.tables.scaling import (
+    ScaledResource,
+    ScalingPolicy,
+    TargetAttributes,
+    TargetRecord,
+    TargetSettings,
+    TrackingConfiguration,
+)
 
 _NAME = "application-autoscaling"
 SERVICE = Service(_NAME, tasks=[keep_scaling])
 
 _RESOURCE = "ServiceNamespace ResourceId ScalableDimension"
 _PAGE = "MaxResults NextToken"
-_CONFIGURATION = "TargetTrackingScalingPolicyConfiguration"
-_SUSPENSIONS = ("DynamicScalingInSuspended", "DynamicScalingOutSuspended", "ScheduledScalingSuspended")
+_CONFIGURATION: Final = "TargetTrackingScalingPolicyConfiguration"
 _ROLE = (
     "role/aws-service-role/rds.application-autoscaling.amazonaws.com/AWSServiceRoleForApplicationAutoScaling_RDSCluster"
 )
 _MAX_POLICY_NAME_CHARS, _MAX_ARN_CHARS, _MAX_COOLDOWN_S = 256, 1600, 2**31 - 1
+
+
+R = TypeVar("R", bound=ScaledResource)
 
 
 def _to_cluster(resource_id: str) -> str:
@@ -61,14 +71,14 @@ def _read_cluster(params: Params) -> str:
     return _to_cluster(params["ResourceId"])
 
 
-def _require_target(document: Document, params: Params) -> Record:
-    target: Record | None = document[TARGETS].get(_read_cluster(params))
+def _require_target(document: Document, params: Params) -> TargetRecord:
+    target = document[TARGETS].get(_read_cluster(params))
     if target is None:
         raise ApiError("ObjectNotFoundException", f"No scalable target registered for {params['ResourceId'][:200]}.")
     return target
 
 
-def _select_page(params: Params, member: str, items: Iterable[Params], key: Callable[[Params], SortKey]) -> Params:
+def _select_page(params: Params, member: str, items: Iterable[R], key: Callable[[R], SortKey]) -> Params:
     """Return one page of the items that match the request's namespace, dimension and resources."""
     resource_ids = params.get("ResourceIds") or ([params["ResourceId"]] if params.get("ResourceId") else [])
     wanted = {resource_id.lower() for resource_id in resource_ids}
@@ -96,7 +106,7 @@ async def register_scalable_target(call: Call) -> Params:
     async with call.manager.store.change() as document:
         _check_cluster(call, document, name)
         attributes = document[TARGETS].setdefault(name, _build_target(call, name))["attributes"]
-        attributes |= {key: params[key] for key in ("MinCapacity", "MaxCapacity", "RoleARN") if key in params}
+        attributes |= {**attributes, **select_fields(TargetSettings, params)}
         attributes["SuspendedState"] |= params.get("SuspendedState", {})
         if not attributes.keys() >= {"MinCapacity", "MaxCapacity"}:
             raise InvalidParameter("A new scalable target needs MinCapacity and MaxCapacity.")
@@ -116,14 +126,17 @@ def _check_cluster(call: Call, document: Document, name: str) -> None:
         raise InvalidParameter(f"The [auto_scaling] section of its configuration file already scales {name}.")
 
 
-def _build_target(call: Call, name: str) -> Record:
-    attributes = {
-        **identify_resource(name),
+def _build_target(call: Call, name: str) -> TargetRecord:
+    attributes = select_fields(TargetAttributes, identify_resource(name)) | {
         "ResourceId": call.params["ResourceId"],  # Terraform compares it with its own spelling
         "ScalableTargetARN": call.manager.format_arn(_NAME, f"scalable-target/{uuid.uuid4().hex}"),
         "RoleARN": call.manager.format_arn("iam", _ROLE),
         "CreationTime": time.time(),
-        "SuspendedState": dict.fromkeys(_SUSPENSIONS, False),
+        "SuspendedState": {
+            "DynamicScalingInSuspended": False,
+            "DynamicScalingOutSuspended": False,
+            "ScheduledScalingSuspended": False,
+        },
     }
     return {"attributes": attributes, "policies": {}, "scaled_out_s": 0.0, "scaled_in_s": 0.0}
 
@@ -161,26 +174,27 @@ async def put_scaling_policy(call: Call) -> Params:
         metric = _read_metric(params[_CONFIGURATION])
         if any(key != name and _read_metric(one[_CONFIGURATION]) == metric for key, one in target["policies"].items()):
             raise InvalidParameter(f"Another policy of this target already tracks {metric}.")
-        resource = {key: target["attributes"][key] for key in _RESOURCE.split()}
+        resource = select_fields(ScaledResource, target["attributes"])
         path = f"scalingPolicy:{uuid.uuid4()}:resource/{NAMESPACE}/{resource['ResourceId']}:policyName/{name}"
-        new = {
+        new: ScalingPolicy = {
             **resource,
             "PolicyName": name,
             "PolicyARN": call.manager.format_arn("autoscaling", path),
             "PolicyType": "TargetTrackingScaling",
             "Alarms": [],
             "CreationTime": time.time(),
+            _CONFIGURATION: params[_CONFIGURATION],
         }
         policy = target["policies"].setdefault(name, new)
         policy[_CONFIGURATION] = params[_CONFIGURATION]
     return {"PolicyARN": policy["PolicyARN"], "Alarms": []}
 
 
-def _read_metric(configuration: Params) -> Any:
-    return configuration.get("PredefinedMetricSpecification", {}).get("PredefinedMetricType")
+def _read_metric(configuration: TrackingConfiguration) -> str:
+    return configuration.get("PredefinedMetricSpecification", {}).get("PredefinedMetricType", "")
 
 
-def _check_configuration(configuration: Params) -> None:
+def _check_configuration(configuration: TrackingConfiguration) -> None:
     metric = METRICS.get(_read_metric(configuration))
     if metric is None or configuration.get("CustomizedMetricSpecification"):
         raise InvalidParameter(f"aurora-mysql supports only the predefined metrics {' and '.join(METRICS)}.")
@@ -189,7 +203,8 @@ def _check_configuration(configuration: Params) -> None:
     value = configuration["TargetValue"]
     if not 0 < value < math.inf or (metric == "cpu" and value > 100):
         raise InvalidParameter("TargetValue must be positive, and at most 100 for CPU utilization.")
-    if not all(0 <= configuration.get(key, 0) <= _MAX_COOLDOWN_S for key in ("ScaleOutCooldown", "ScaleInCooldown")):
+    cooldowns_s = configuration.get("ScaleOutCooldown", 0), configuration.get("ScaleInCooldown", 0)
+    if not all(0 <= cooldown_s <= _MAX_COOLDOWN_S for cooldown_s in cooldowns_s):
         raise InvalidParameter(f"A cooldown is between 0 and {_MAX_COOLDOWN_S} seconds.")
 
 

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Final
 
 from aurora_mysql.cluster.members.scaling import Metric, Policy, Rules
 from aurora_mysql.manager.core.context import Manager
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.scaling import ScaledResource, TargetRecord, TrackingConfiguration
 
-#: Both tables are keyed by cluster identifier. A target has `attributes` (a ScalableTarget), `policies` (each a
-#: ScalingPolicy, by name), and the times `scaled_out_s` and `scaled_in_s`. A cluster's activities are a list, newest
-#: first, whose entries have `attributes` (a ScalingActivity), `instances` and `is_scale_out`.
-TARGETS, ACTIVITIES = "autoscaling.targets", "autoscaling.activities"
+#: Both tables are keyed by cluster identifier. A cluster's activities are newest first.
+TARGETS: Final = "autoscaling.targets"
+ACTIVITIES: Final = "autoscaling.activities"
 NAMESPACE, DIMENSION = "rds", "rds:cluster:ReadReplicaCount"
 READER_PREFIX = "application-autoscaling-"
 METRICS: dict[str, Metric] = {
@@ -24,12 +25,12 @@ METRICS: dict[str, Metric] = {
 _DEFAULT_COOLDOWN_S = 300
 
 
-def identify_resource(cluster: str) -> dict[str, str]:
+def identify_resource(cluster: str) -> ScaledResource:
     """Return the members by which targets, policies and activities name a cluster's readers."""
     return {"ServiceNamespace": NAMESPACE, "ResourceId": f"cluster:{cluster}", "ScalableDimension": DIMENSION}
 
 
-def read_rules(target: hooks.Record) -> Rules:
+def read_rules(target: TargetRecord) -> Rules:
     attributes = target["attributes"]
     return Rules(
         attributes["MinCapacity"],
@@ -40,7 +41,7 @@ def read_rules(target: hooks.Record) -> Rules:
     )
 
 
-def _read_policy(configuration: dict[str, Any]) -> Policy:
+def _read_policy(configuration: TrackingConfiguration) -> Policy:
     return Policy(
         METRICS[configuration["PredefinedMetricSpecification"]["PredefinedMetricType"]],
         configuration["TargetValue"],
@@ -50,7 +51,7 @@ def _read_policy(configuration: dict[str, Any]) -> Policy:
     )
 
 
-def is_auto_scaled(instance: hooks.Record) -> bool:
+def is_auto_scaled(instance: InstanceRecord) -> bool:
     return bool(instance.get("is_auto_scaled"))
 
 
@@ -60,34 +61,40 @@ def remove_target(document: Document, cluster: str) -> None:
         remove_tags(document, target["attributes"]["ScalableTargetARN"])
 
 
-def _mark_own_reader(change: hooks.Change) -> None:
+def _mark_own_reader(change: hooks.Change[InstanceRecord]) -> None:
     """Mark a reader in the change that creates it. An instance to which a user gave such a name is the user's."""
-    is_named_so = change.attributes["DBInstanceIdentifier"].startswith(READER_PREFIX)
+    is_named_so = change.record["attributes"]["DBInstanceIdentifier"].startswith(READER_PREFIX)
     if change.is_new and change.call.principal is None and is_named_so:
         change.record["is_auto_scaled"] = True
 
 
-def _delete_own_readers(change: hooks.Change) -> None:
+def _delete_own_readers(change: hooks.Change[ClusterRecord]) -> None:
     """Delete the added readers with their cluster. Terraform doesn't know them, so they would block `destroy`."""
-    for instance in filter(is_auto_scaled, list_instances(change.document, change.attributes["DBClusterIdentifier"])):
+    for instance in filter(
+        is_auto_scaled, list_instances(change.document, change.record["attributes"]["DBClusterIdentifier"])
+    ):
         instance["attributes"]["DBInstanceStatus"] = "deleting"
 
 
-def _forget_cluster(_: Manager, document: Document, cluster: hooks.Record) -> None:
+def _forget_cluster(_: Manager, document: Document, cluster: ClusterRecord) -> None:
     remove_target(document, cluster["attributes"]["DBClusterIdentifier"])
     document[ACTIVITIES].pop(cluster["attributes"]["DBClusterIdentifier"], None)
 
 
-def _follow_rename(_: Manager, document: Document, cluster: hooks.Record, old_name: str) -> None:
+def _rename_resource(members: ScaledResource, cluster: str) -> None:
+    members.update(identify_resource(cluster))
+
+
+def _follow_rename(_: Manager, document: Document, cluster: ClusterRecord, old_name: str) -> None:
     name = cluster["attributes"]["DBClusterIdentifier"]
     if (target := document[TARGETS].pop(old_name, None)) is not None:
         document[TARGETS][name] = target
         for members in (target["attributes"], *target["policies"].values()):
-            members.update(identify_resource(name))
+            _rename_resource(members, name)
     if (activities := document[ACTIVITIES].pop(old_name, None)) is not None:
         document[ACTIVITIES][name] = activities
         for activity in activities:
-            activity["attributes"].update(identify_resource(name))
+            _rename_resource(activity["attributes"], name)
 
 
 hooks.CLUSTER_RENAMES.append(_follow_rename)

@@ -15,7 +15,6 @@ from aurora_mysql.cluster.supervisor.auto_scaler import read_rules as read_confi
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.autoscaling.records import (
     ACTIVITIES,
     READER_PREFIX,
@@ -24,8 +23,9 @@ from aurora_mysql.manager.services.autoscaling.records import (
     is_auto_scaled,
     read_rules,
 )
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.tables.document import Document, select_fields
+from aurora_mysql.manager.tables.scaling import ActivityAttributes, ActivityRecord
 
 log = logging.getLogger(__name__)
 
@@ -45,13 +45,13 @@ async def keep_scaling(manager: Manager) -> None:
         await asyncio.gather(*(scaler.step() for scaler in scalers.values()))
 
 
-def _list_running(document: Document, cluster: str) -> list[Record]:
+def _list_running(document: Document, cluster: str) -> list[ActivityRecord]:
     return [one for one in document[ACTIVITIES].get(cluster, ()) if one["attributes"]["StatusCode"] == "InProgress"]
 
 
 def _find_status(document: Document, instance: str) -> str | None:
     record = document[INSTANCES].get(instance)
-    return None if record is None else str(record["attributes"]["DBInstanceStatus"])
+    return None if record is None else record["attributes"]["DBInstanceStatus"]
 
 
 class ClusterScaler:
@@ -113,8 +113,7 @@ class ClusterScaler:
 
     async def _apply(self, decision: Decision, readers: int, names: list[str], instance_class: str) -> None:
         """Record an activity, and request the creation or deletion of the instances `names`."""
-        attributes = {
-            **identify_resource(self._name),
+        attributes = select_fields(ActivityAttributes, identify_resource(self._name)) | {
             "ActivityId": str(uuid.uuid4()),
             "Description": f"Setting the number of readers to {readers + decision.change}.",
             "Cause": decision.cause,
@@ -122,7 +121,7 @@ class ClusterScaler:
             "StatusCode": "InProgress",
             "Details": ", ".join(names),
         }
-        activity = {"attributes": attributes, "instances": names, "is_scale_out": decision.change > 0}
+        activity: ActivityRecord = {"attributes": attributes, "instances": names, "is_scale_out": decision.change > 0}
         async with self._manager.store.change() as document:
             if self._name not in document[TARGETS]:
                 return
@@ -162,14 +161,14 @@ class ClusterScaler:
             for activity in self._list_settled(document):
                 is_out = activity["is_scale_out"]
                 if all((name in document[INSTANCES]) == is_out for name in activity["instances"]):
-                    result = {"StatusCode": "Successful"}
+                    result: ActivityAttributes = {"StatusCode": "Successful"}
                 else:
                     result = {"StatusCode": "Unfulfilled", "StatusMessage": "The activity was interrupted."}
                 activity["attributes"] |= {**result, "EndTime": time.time()}
                 if (target := document[TARGETS].get(self._name)) is not None:
                     target["scaled_out_s" if is_out else "scaled_in_s"] = time.time()
 
-    def _list_settled(self, document: Document) -> list[Record]:
+    def _list_settled(self, document: Document) -> list[ActivityRecord]:
         return [
             activity
             for activity in _list_running(document, self._name)

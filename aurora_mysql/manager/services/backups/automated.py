@@ -7,14 +7,15 @@ import time
 from aurora_mysql.cluster.state.api_snapshots import format_stored_name
 from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.context import Manager, Service
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags
 from aurora_mysql.manager.services.backups import records
 from aurora_mysql.manager.services.backups.records import EVENT_SOURCE, NAME, SNAPSHOTS
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.services.rds.time_windows import BACKUP_WINDOW, DAY_S, parse_window
+from aurora_mysql.manager.tables.backups import SnapshotRecord
+from aurora_mysql.manager.tables.clusters import ClusterRecord, Source
+from aurora_mysql.manager.tables.document import Document
 
 AUTOMATED = "automated"
 _INTERVAL_S = 5.0
@@ -23,7 +24,7 @@ _MIN_AGE_S = 3600.0
 _RETRY_S = 3600.0
 
 
-def is_due(cluster: Record, snapshots: list[Record], now_s: float) -> bool:
+def is_due(cluster: ClusterRecord, snapshots: list[SnapshotRecord], now_s: float) -> bool:
     """Return whether the cluster lacks a snapshot for its latest window. A window that was missed is made up for."""
     attributes = cluster["attributes"]
     window = parse_window(BACKUP_WINDOW, attributes[BACKUP_WINDOW])
@@ -37,7 +38,7 @@ def is_due(cluster: Record, snapshots: list[Record], now_s: float) -> bool:
     )
 
 
-def list_expired(snapshots: list[Record], retention_s: float, now_s: float) -> list[Record]:
+def list_expired(snapshots: list[SnapshotRecord], retention_s: float, now_s: float) -> list[SnapshotRecord]:
     """Return the snapshots to delete. The newest complete one stays, and a failed one only until the next attempt."""
     ordered = sorted(snapshots, key=lambda snapshot: snapshot["attributes"]["SnapshotCreateTime"])
     complete = [snapshot for snapshot in ordered if snapshot["attributes"]["Status"] == "available"]
@@ -46,13 +47,13 @@ def list_expired(snapshots: list[Record], retention_s: float, now_s: float) -> l
     return expired + [snapshot for snapshot in ordered[:-1] if snapshot["attributes"]["Status"] == "failed"]
 
 
-def _get_retention_s(cluster: Record) -> float:
+def _get_retention_s(cluster: ClusterRecord) -> float:
     """Return the retention period. That of the home cluster's configuration is not limited to whole days."""
     configured = cluster.get("configured_backup", {}) | cluster.get("backup", {})
     return float(configured.get("retention_s", cluster["attributes"]["BackupRetentionPeriod"] * DAY_S))
 
 
-def _list_work(document: Document, now_s: float) -> tuple[list[Record], list[Record]]:
+def _list_work(document: Document, now_s: float) -> tuple[list[ClusterRecord], list[SnapshotRecord]]:
     """Return the clusters that are due for a snapshot, and the snapshots that have expired."""
     due, expired = [], []
     for name, cluster in document[CLUSTERS].items():
@@ -68,13 +69,13 @@ def _list_work(document: Document, now_s: float) -> tuple[list[Record], list[Rec
     return due, [snapshot for snapshot in expired if not records.is_being_read(document, "snapshot", snapshot["id"])]
 
 
-def _add_snapshot(manager: Manager, document: Document, cluster: Record, now_s: float) -> None:
+def _add_snapshot(manager: Manager, document: Document, cluster: ClusterRecord, now_s: float) -> None:
     described = cluster["attributes"]
     name = f"rds:{described['DBClusterIdentifier']}-{time.strftime('%Y-%m-%d-%H-%M', time.gmtime(now_s))}"
     if name in document[SNAPSHOTS]:  # another cluster had the name in this minute, so the next minute is soon enough
         return
     record = records.build_record(manager, cluster)
-    source = {"cluster": described["DBClusterIdentifier"], "until_us": time.time_ns() // 1000}
+    source: Source = {"cluster": described["DBClusterIdentifier"], "until_us": time.time_ns() // 1000}
     record |= {"source": source, "stored_name": format_stored_name(name, record["id"]), "is_only_stored": True}
     arn = records.store_record(manager, document, name, record, AUTOMATED)
     if described["CopyTagsToSnapshot"]:

@@ -9,15 +9,16 @@ from __future__ import annotations
 import asyncio
 import uuid
 from datetime import datetime
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.backup.times import format_instant
+from aurora_mysql.cluster.process.instance_rpc import WriterRpc
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups.sources import fetch_volume, to_microseconds
 from aurora_mysql.manager.services.backups.windows import fetch_windows, format_window
 from aurora_mysql.manager.services.rds import hooks
@@ -26,6 +27,8 @@ from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE
 from aurora_mysql.manager.services.rds.reconciler.operations import wait_for_readers
 from aurora_mysql.manager.services.rds.records import find_cluster, queue_operation, require_status
+from aurora_mysql.manager.tables.clusters import Backtrack, BacktrackAttributes, OperationArguments
+from aurora_mysql.manager.tables.document import Document, select_fields
 
 SERVICE = Service("rds")
 
@@ -36,6 +39,14 @@ _POLL_S = 0.1
 _BINLOG_REFUSAL = "the binary log is on, and a backtrack deletes it. Set Force to backtrack anyway."
 #: The start of the window moves on while a request is queued.
 _EARLIEST_MARGIN_US = 2_000_000
+
+
+class _Progress(TypedDict):
+    """The part of the writer's report on a backtrack that the manager uses."""
+
+    state: str
+    error: NotRequired[str]
+    before: NotRequired[str]
 
 
 @SERVICE.action(
@@ -57,7 +68,7 @@ async def backtrack_cluster(call: Call) -> Params:
             raise ApiError(_INVALID_STATE, f"DBCluster {name} can't be backtracked: {_BINLOG_REFUSAL}")
     except ControlError:
         raise ApiError(_INVALID_STATE, f"DBCluster {name} has no writer now.") from None
-    attributes = {
+    attributes: BacktrackAttributes = {
         "DBClusterIdentifier": name,
         "BacktrackIdentifier": str(uuid.uuid4()),
         "BacktrackTo": until_us / 1e6,
@@ -70,14 +81,14 @@ async def backtrack_cluster(call: Call) -> Params:
         require_status(record, "available")
         if any(operation["kind"] == _OPERATION for operation in record["operations"]):
             raise ApiError(_INVALID_STATE, f"DBCluster {name} is already backtracking.")
-        entry = {"attributes": attributes, "until_us": until_us, "keeps_binlog": keeps_binlog}
+        entry: Backtrack = {"attributes": attributes, "until_us": until_us, "keeps_binlog": keeps_binlog}
         record["backtracks"] = [*record.get("backtracks", ()), entry][-MAX_LISTED_BACKTRACKS:]
         queue_operation(record, _OPERATION, "backtracking")
-    return attributes
+    return dict(attributes)
 
 
 async def _is_binlog_on(cluster: ClusterRef) -> bool:
-    return bool(int((await cluster.query("SELECT @@GLOBAL.log_bin"))["rows"][0][0]))
+    return bool(int((await cluster.query("SELECT @@GLOBAL.log_bin"))["rows"][0][0] or 0))
 
 
 async def _choose_time(call: Call, cluster: ClusterRef) -> tuple[int, int]:
@@ -109,12 +120,11 @@ async def describe_backtracks(call: Call) -> Params:
     return paginate(params, "DBClusterBacktracks", newest_first, key, is_descending=True)
 
 
-def _get_newest(document: Document, cluster: ClusterRef) -> hooks.Record:
-    entry: hooks.Record = document[CLUSTERS][cluster.identifier]["backtracks"][-1]
-    return entry
+def _get_newest(document: Document, cluster: ClusterRef) -> Backtrack:
+    return document[CLUSTERS][cluster.identifier]["backtracks"][-1]
 
 
-async def _run_backtrack(manager: Manager, cluster: ClusterRef, _: dict[str, Any]) -> None:
+async def _run_backtrack(manager: Manager, cluster: ClusterRef, _: OperationArguments) -> None:
     """Run the cluster's newest backtrack, or follow it if an earlier attempt has started it."""
     if _get_newest(manager.document, cluster)["attributes"]["Status"] in ("completed", "failed"):
         return
@@ -133,7 +143,7 @@ async def _run_backtrack(manager: Manager, cluster: ClusterRef, _: dict[str, Any
         record_event(document, "db-cluster", cluster.identifier, [category], message)
 
 
-async def _advance(manager: Manager, cluster: ClusterRef) -> Params:
+async def _advance(manager: Manager, cluster: ClusterRef) -> _Progress:
     """Return the state of the backtrack, and start it unless a writer may already have run it.
 
     A second run would also undo what clients have committed since the first.
@@ -152,7 +162,7 @@ async def _advance(manager: Manager, cluster: ClusterRef) -> Params:
         _get_newest(document, cluster)["attributes"]["Status"] = "applying"
     target, user = format_instant(entry["until_us"]), cluster.attributes["MasterUsername"]
     try:
-        await cluster.call("supervisor", "backtrack", timeout_s=15.0, to=target, id=request_id, kept_user=user)
+        await cluster.call("supervisor", WriterRpc.backtrack(to=target, id=request_id, kept_user=user), timeout_s=15.0)
     except NoResponseError:
         raise
     except ControlError as error:
@@ -162,11 +172,11 @@ async def _advance(manager: Manager, cluster: ClusterRef) -> Params:
     return {"state": "running"}
 
 
-async def _fetch_state(cluster: ClusterRef, request_id: str) -> Params | None:
+async def _fetch_state(cluster: ClusterRef, request_id: str) -> _Progress | None:
     """Return the state of a backtrack, or None if the current writer has not started it."""
-    answer = await cluster.call("supervisor", "backtrack_state") or {}
-    state: Params | None = answer.get("requests", {}).get(request_id)
-    return state
+    answer = await cluster.call("supervisor", WriterRpc.backtrack_state())
+    state = None if answer is None else answer.get("requests", {}).get(request_id)
+    return None if state is None else select_fields(_Progress, state)
 
 
 hooks.OPERATIONS[_OPERATION] = _run_backtrack

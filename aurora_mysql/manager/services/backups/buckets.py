@@ -13,18 +13,21 @@ from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from typing import Final
 
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
+from aurora_mysql.cluster.state.snapshots import OnProgress, SourceCluster
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import records
-from aurora_mysql.manager.services.backups.files import Progress, SourceCluster
 from aurora_mysql.manager.services.backups.sources import CopyThreads
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.observer import Observer
 from aurora_mysql.manager.services.rds.records import find_by_resource_id
+from aurora_mysql.manager.tables.clusters import BucketFields, ClusterFeatures, ClusterRecord
+from aurora_mysql.manager.tables.document import Document, select_fields
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
@@ -34,8 +37,8 @@ from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
 
 log = logging.getLogger(__name__)
 
-#: By the resource id of a deleted cluster, its `bucket`.
-RETIRED_BUCKETS = "rds.retired_buckets"
+#: By the resource id of a deleted cluster.
+RETIRED_BUCKETS: Final = "rds.retired_buckets"
 _INTERVAL_S, _RETRY_S, _TRIM_INTERVAL_S = 1.0, 10.0, 60.0
 #: A bucket that hangs must not take the threads that write the state.
 _TRIM_THREAD = ThreadPoolExecutor(1, "retired-buckets")
@@ -71,8 +74,9 @@ class BucketMoves:
         record = self._manager.document[CLUSTERS][cluster.identifier]
         if cluster.is_home or cluster.attributes["Status"] != "available" or not records.has_volume(record):
             return False
-        volume = (self._manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("volume") or {}
-        if record.get("is_in_bucket") or "archive" not in volume:  # an earlier release can't follow a move
+        volume = self._manager.get_component(Observer).get_last_volume(cluster.resource_id)
+        # An earlier release reports no archive, and can't follow a move.
+        if record.get("is_in_bucket") or volume is None or "archive" not in volume:
             return False
         return "bucket" in record or not volume["archive"]["url"]
 
@@ -93,23 +97,24 @@ class BucketMoves:
     async def _move(self, cluster: ClusterRef) -> str:
         config = self._manager.config
         backend = dataclasses.replace(config.medium, url=f"{config.cluster_backups.rstrip('/')}/{cluster.resource_id}")
-        await self._update(cluster.resource_id, {"bucket": backend.to_dict()})
-        await cluster.call("supervisor", "claim_bucket", timeout_s=120.0, backend=backend.to_json())
+        await self._update(cluster.resource_id, {"bucket": select_fields(BucketFields, backend.to_dict())})
+        await cluster.call("supervisor", SupervisorRpc.claim_bucket(backend=backend.to_json()), timeout_s=120.0)
         source = SourceCluster(cluster.directory, None, "")
         await self._manager.get_component(CopyThreads).run(partial(_relocate, source, backend))
         return backend.url
 
     async def _update(
-        self, resource_id: str, fields: hooks.Record, categories: Collection[str] = (), message: str = ""
+        self, resource_id: str, fields: ClusterFeatures, categories: Collection[str] = (), message: str = ""
     ) -> None:
         async with self._manager.store.change() as document:
             if (cluster := find_by_resource_id(self._manager, resource_id)) is not None:
-                document[CLUSTERS][cluster.identifier].update(fields)
+                record: ClusterFeatures = document[CLUSTERS][cluster.identifier]
+                record.update(fields)
                 if message:
                     record_event(document, "db-cluster", cluster.identifier, list(categories), message)
 
 
-def _relocate(source: SourceCluster, backend: ChunkBackend, progress: Progress) -> None:
+def _relocate(source: SourceCluster, backend: ChunkBackend, progress: OnProgress) -> None:
     Relocation(source.open_store(), backend, progress).run()
 
 
@@ -158,7 +163,7 @@ async def _trim_retired(manager: Manager) -> None:
         await manager.store.wait_for_change(revision, _TRIM_INTERVAL_S)
 
 
-def _retire(_: Manager, document: Document, cluster: hooks.Record) -> None:
+def _retire(_: Manager, document: Document, cluster: ClusterRecord) -> None:
     if "bucket" in cluster:
         document[RETIRED_BUCKETS][cluster["attributes"]["DbClusterResourceId"]] = {"bucket": cluster["bucket"]}
 
@@ -167,7 +172,7 @@ async def _move_clusters(manager: Manager) -> None:
     await manager.get_component(BucketMoves).run()
 
 
-async def _cancel_move(manager: Manager, cluster: ClusterRef, _: hooks.Record) -> None:
+async def _cancel_move(manager: Manager, cluster: ClusterRef, _: ClusterRecord) -> None:
     await manager.get_component(BucketMoves).cancel(cluster.resource_id)
 
 

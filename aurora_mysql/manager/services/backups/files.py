@@ -14,22 +14,18 @@ from pathlib import Path
 from aurora_mysql.backup.export import MANIFEST_FILE
 from aurora_mysql.backup.new_cluster import prepare_directory
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.snapshots import ExportedSnapshot as ExportedSnapshot
 from aurora_mysql.cluster.state.snapshots import (
     NewCluster,
     OnProgress,
+    SourceCluster,
+    SourceSnapshot,
     create_cluster,
     open_point_in_time,
     take_snapshot,
     write_export,
 )
-from aurora_mysql.cluster.state.snapshots import SourceCluster as SourceCluster
-from aurora_mysql.cluster.state.snapshots import SourceSnapshot as SourceSnapshot
-from aurora_mysql.cluster.state.snapshots import StoredSnapshot as StoredSnapshot
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS
 from aurora_mysql.util.durable_files import sync_directory
-
-Progress = OnProgress
 
 
 def remove_snapshot(path: Path) -> None:

@@ -6,9 +6,9 @@ import uuid
 from functools import partial
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.backups import files
 from aurora_mysql.manager.services.backups.inherited_guards import choose_guards, collect_guards, find_snapshot_guards
 from aurora_mysql.manager.services.backups.records import (
@@ -36,6 +36,9 @@ from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.records import find_cluster
+from aurora_mysql.manager.tables.backups import Inherited, InheritedGuards, SnapshotRecord
+from aurora_mysql.manager.tables.clusters import ClusterRecord, Source
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("rds")
 
@@ -60,15 +63,14 @@ async def restore_from_snapshot(call: Call) -> Params:
         current = find_available_snapshot(manager, document, params["SnapshotIdentifier"])
         if current["id"] != snapshot["id"]:
             raise ApiError("InvalidDBClusterSnapshotStateFault", "The snapshot has just been replaced.")
-        source = {"kind": "snapshot", **describe_source(current), "new_key": new_key}
-        if "Port" not in params:
-            inherited = inherited | {"parameters": inherited["parameters"] | _inherit_port(snapshot)}
+        source: Source = {"kind": "snapshot", **describe_source(current), "new_key": new_key}
+        defaults = {} if "Port" in params else _inherit_port(snapshot)
         guards = find_snapshot_guards(manager, document, snapshot)
-        record = _add_restored_cluster(call, document, inherited, guards, source)
+        record = _add_restored_cluster(call, document, inherited, guards, source, defaults)
     return {"DBCluster": (await describe_clusters(manager, document, [record]))[0]}
 
 
-def _inherit_port(snapshot: hooks.Record) -> Params:
+def _inherit_port(snapshot: SnapshotRecord) -> Params:
     """Return the snapshot's `Port`, or nothing if it is unusable: the home cluster may have it on all addresses."""
     params = {"Port": snapshot["attributes"]["Port"]}
     try:
@@ -95,7 +97,7 @@ async def restore_to_point_in_time(call: Call) -> Params:
         raise ApiError(
             "InvalidRestoreFault", f"RestoreToTime must be {format_window(windows.restore_from_us, windows.now_us)}."
         )
-    source = {
+    source: Source = {
         "kind": "cluster",
         "cluster": name,
         "until_us": until_us,
@@ -108,7 +110,7 @@ async def restore_to_point_in_time(call: Call) -> Params:
             raise ApiError("InvalidDBClusterStateFault", f"Another cluster has just taken the name {name}.")
         described, guards = current["attributes"], collect_guards(manager, current)
         # The operations that were pending before `until_us` are those that the restored data may lack.
-        record = _add_restored_cluster(call, document, collect_inherited(original), guards, source)
+        record = _add_restored_cluster(call, document, collect_inherited(original), guards, source, {})
         if is_clone:
             record["attributes"]["CloneGroupId"] = described.setdefault("CloneGroupId", str(uuid.uuid4()))
     return {"DBCluster": (await describe_clusters(manager, document, [record]))[0]}
@@ -124,7 +126,7 @@ def _check_restore_type(params: Params) -> str:
     return restore_type
 
 
-def _find_source(call: Call, document: Document) -> hooks.Record:
+def _find_source(call: Call, document: Document) -> ClusterRecord:
     if not call.params.get("SourceDBClusterIdentifier"):
         raise InvalidParameter("Specify SourceDBClusterIdentifier.")
     record = find_cluster(call.manager, document, call.params["SourceDBClusterIdentifier"])
@@ -133,13 +135,19 @@ def _find_source(call: Call, document: Document) -> hooks.Record:
 
 
 def _add_restored_cluster(
-    call: Call, document: Document, inherited: hooks.Record, guards: hooks.Record | None, source: Params
-) -> hooks.Record:
+    call: Call,
+    document: Document,
+    inherited: Inherited,
+    guards: InheritedGuards | None,
+    source: Source,
+    defaults: Params,
+) -> ClusterRecord:
     engine = inherited["parameters"].get("Engine", MYSQL)
     if (call.params.get("Engine") or engine) != engine:
         raise ApiError("InvalidParameterCombination", f"Engine must be that of the source, {engine}.")
     groups, messages = choose_guards(document, guards, call.params)
-    params = inherited["parameters"] | {name: value for name, value in call.params.items() if value != ""} | groups
+    given = {name: value for name, value in call.params.items() if value != ""}
+    params: Params = {**inherited["parameters"], **defaults, **given, **groups}
     if source["new_key"]:
         params["StorageEncrypted"] = True
     record = add_cluster(call, document, params, source)
@@ -149,13 +157,13 @@ def _add_restored_cluster(
     return record
 
 
-async def _create_from_snapshot(manager: Manager, cluster: ClusterRef, source: Params) -> None:
+async def _create_from_snapshot(manager: Manager, cluster: ClusterRef, source: Source) -> None:
     snapshot = await open_snapshot(manager, source["snapshot"])
     work = partial(files.restore_snapshot, snapshot, source["new_key"], cluster.identifier, cluster.directory)
     await manager.get_component(CopyThreads).run(work)
 
 
-async def _create_from_cluster(manager: Manager, cluster: ClusterRef, source: Params) -> None:
+async def _create_from_cluster(manager: Manager, cluster: ClusterRef, source: Source) -> None:
     source = manager.document[CLUSTERS][cluster.identifier]["source"]  # its cluster may just have been renamed
     work = partial(
         files.restore_point_in_time,

@@ -7,23 +7,28 @@ import hashlib
 import logging
 from collections import defaultdict
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.backup.export import MANIFEST_FILE
 from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.machine_requests import MachineRequest
 from aurora_mysql.manager.services.backups.files import remove_snapshot
 from aurora_mysql.manager.services.backups.records import DELETED_SNAPSHOTS, SNAPSHOTS, find_by_id, get_snapshots_dir
-from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.tables.backups import SnapshotRecord
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.codec import is_intact
 
 log = logging.getLogger(__name__)
 
-_HOLDS, _LIST, _READ = "snapshot_holds", "snapshot_list", "snapshot_read"
+#: For a snapshot id and a digest, the answer is the machine's name if it has that export, and otherwise "".
+_HOLDS = MachineRequest[tuple[str, str], str]("snapshot_holds")
+#: For a snapshot id and the last name of the previous answer, the answer has the next names of the export's files.
+_LIST = MachineRequest[tuple[str, str], list[str]]("snapshot_list")
+#: For a snapshot id, a file's name and an offset, the answer is the next part of that file.
+_READ = MachineRequest[tuple[str, str, int], bytes]("snapshot_read")
 _INTERVAL_S, _POLL_S, _NAMES_PER_ANSWER, _PART_BYTES = 5.0, 0.2, 20_000, 4 << 20
 
 
@@ -67,7 +72,7 @@ class SnapshotReplicas:
         for table in (self.locks, self._complete, self._errors):
             table.pop(snapshot_id, None)
 
-    async def _try_fetch(self, record: Record) -> None:
+    async def _try_fetch(self, record: SnapshotRecord) -> None:
         try:
             await self.fetch(record)
         except (AuroraError, OSError) as error:
@@ -75,7 +80,7 @@ class SnapshotReplicas:
                 log.warning("this machine lacks the snapshot %s: %s", record["id"], error)
             self._errors[record["id"]] = str(error)
 
-    async def fetch(self, record: Record) -> None:
+    async def fetch(self, record: SnapshotRecord) -> None:
         """Make sure that this machine has the export. Raises NoResponseError if no other machine delivers it now."""
         path = get_snapshots_dir(self._manager) / record["id"]
         if "digest" not in record or not self._manager.has_several_machines:
@@ -86,12 +91,12 @@ class SnapshotReplicas:
                 await self._fetch_from_any(record, LocalBlobStore(path))
             self._complete[record["id"]] = record["digest"]
 
-    async def _fetch_from_any(self, record: Record, target: LocalBlobStore) -> None:
+    async def _fetch_from_any(self, record: SnapshotRecord, target: LocalBlobStore) -> None:
         reason = "no reachable machine has it"
         for machine in await self.list_holders(record):
             try:
                 names: list[str] = []
-                while page := await self._ask(machine, _LIST, [record["id"], names[-1] if names else ""]):
+                while page := await _LIST.ask(self._manager, machine, (record["id"], names[-1] if names else "")):
                     names += page
                 for name in sorted(names, key=MANIFEST_FILE.__eq__):  # the manifest completes the export
                     if not target.has(name):
@@ -101,22 +106,17 @@ class SnapshotReplicas:
                 reason = f"{machine}: {error}"
         raise NoResponseError(f"the snapshot can't be fetched: {reason}")
 
-    async def _read(self, machine: str, record: Record, name: str) -> bytes:
+    async def _read(self, machine: str, record: SnapshotRecord, name: str) -> bytes:
         parts: list[bytes] = []
         while not parts or len(parts[-1]) == _PART_BYTES:
-            parts.append(await self._ask(machine, _READ, [record["id"], name, len(parts) * _PART_BYTES]))
+            parts.append(await _READ.ask(self._manager, machine, (record["id"], name, len(parts) * _PART_BYTES)))
         return b"".join(parts)
 
-    async def _ask(self, machine: str, operation: str, arguments: Any) -> Any:
-        assert self._manager.ask_machine is not None
-        return await self._manager.ask_machine(machine, operation, arguments)
-
-    async def list_holders(self, record: Record) -> list[str]:
+    async def list_holders(self, record: SnapshotRecord) -> list[str]:
         """Return the reachable machines that have the complete export."""
-        assert self._manager.ask_machines is not None
-        return list(filter(None, await self._manager.ask_machines(_HOLDS, [record["id"], record["digest"]])))
+        return list(filter(None, await _HOLDS.ask_all(self._manager, (record["id"], record["digest"]))))
 
-    async def wait_for_majority(self, record: Record) -> None:
+    async def wait_for_majority(self, record: SnapshotRecord) -> None:
         """Return once the loss of one machine can't lose the export, or once the snapshot has been deleted."""
         node_dir = NodeDirectory(self._manager.directory.home.root)
         while find_by_id(self._manager.document, record["id"]) is not None:
@@ -137,7 +137,7 @@ def _find_export(manager: Manager, snapshot_id: str) -> Path:
     return get_snapshots_dir(manager) / snapshot_id
 
 
-async def _answer_holds(manager: Manager, arguments: list[str]) -> str:
+async def _answer_holds(manager: Manager, arguments: tuple[str, str]) -> str:
     snapshot_id, digest = arguments
     if find_by_id(manager.document, snapshot_id) is None:
         return ""
@@ -145,7 +145,7 @@ async def _answer_holds(manager: Manager, arguments: list[str]) -> str:
     return NodeDirectory(manager.directory.home.root).name if has_it else ""
 
 
-async def _answer_list(manager: Manager, arguments: list[str]) -> list[str]:
+async def _answer_list(manager: Manager, arguments: tuple[str, str]) -> list[str]:
     export, after = _find_export(manager, arguments[0]), arguments[1]
 
     def list_page() -> list[str]:
@@ -155,7 +155,7 @@ async def _answer_list(manager: Manager, arguments: list[str]) -> list[str]:
     return await asyncio.to_thread(list_page)
 
 
-async def _answer_read(manager: Manager, arguments: list[Any]) -> bytes:
+async def _answer_read(manager: Manager, arguments: tuple[str, str, int]) -> bytes:
     snapshot_id, name, offset = arguments
     export = _find_export(manager, snapshot_id).resolve()
 
@@ -176,8 +176,7 @@ async def _keep_replicas(manager: Manager) -> None:
     await manager.get_component(SnapshotReplicas).run()
 
 
-SERVICE = Service(
-    "rds",
-    machine_tasks=[_keep_replicas],
-    machine_requests={_HOLDS: _answer_holds, _LIST: _answer_list, _READ: _answer_read},
-)
+SERVICE = Service("rds", machine_tasks=[_keep_replicas])
+_HOLDS.register(SERVICE, _answer_holds)
+_LIST.register(SERVICE, _answer_list)
+_READ.register(SERVICE, _answer_read)

@@ -13,7 +13,6 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import files
 from aurora_mysql.manager.services.backups.records import (
     EVENT_SOURCE,
@@ -29,7 +28,9 @@ from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotRepl
 from aurora_mysql.manager.services.backups.sources import CopyThreads, open_cluster, open_snapshot, open_stored
 from aurora_mysql.manager.services.backups.stored_snapshots import StoredSnapshots
 from aurora_mysql.manager.services.rds.events import commit_event, record_event
-from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.tables.backups import SnapshotRecord
+from aurora_mysql.manager.tables.clusters import ClusterRecord
+from aurora_mysql.manager.tables.document import Document
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +59,7 @@ async def write_snapshots(manager: Manager) -> None:
             task.cancel()
 
 
-async def _complete(manager: Manager, first: Record) -> None:
+async def _complete(manager: Manager, first: SnapshotRecord) -> None:
     """Write a snapshot and store the outcome. One whose cluster is being deleted is tried until it succeeds."""
     failure = ""
     while (record := find_by_id(manager.document, first["id"])) is not None:
@@ -88,23 +89,26 @@ async def _complete(manager: Manager, first: Record) -> None:
         drop_stored(document, first)
 
 
-def _finish(document: Document, record: Record, failure: str) -> None:
+def _finish(document: Document, record: SnapshotRecord, failure: str) -> None:
     attributes = record["attributes"]
     del record["source"]
-    attributes |= {"Status": "failed"} if failure else {"Status": "available", "PercentProgress": 100}
+    if failure:
+        attributes["Status"] = "failed"
+    else:
+        attributes |= {"Status": "available", "PercentProgress": 100}
     message = failure or f"{attributes['SnapshotType'].capitalize()} cluster snapshot created"
     record_event(document, EVENT_SOURCE, attributes[NAME], ["failure" if failure else "backup"], message)
 
 
-async def _write(manager: Manager, name: str, record: Record) -> None:
+async def _write(manager: Manager, name: str, record: SnapshotRecord) -> None:
     source, threads = record["source"], manager.get_component(CopyThreads)
     if "until_us" in source and "stored_name" not in record:  # an earlier release has requested it
         async with manager.store.change() as document:
-            record = find_by_id(document, record["id"]) or dict(record)
+            record = find_by_id(document, record["id"]) or record.copy()
             record["stored_name"] = format_stored_name(name, record["id"])
-    if "until_us" in source:
+    if (until_us := source.get("until_us")) is not None:
         cluster = await open_cluster(manager, source["cluster"])
-        await threads.run(partial(files.store_snapshot, cluster, source["until_us"], record["stored_name"]))
+        await threads.run(partial(files.store_snapshot, cluster, until_us, record["stored_name"]))
     if record.get("is_only_stored"):
         return
     replicas, path = manager.get_component(SnapshotReplicas), get_snapshots_dir(manager) / record["id"]
@@ -118,11 +122,12 @@ async def _write(manager: Manager, name: str, record: Record) -> None:
             return
         digest = await asyncio.to_thread(compute_digest, path)
         async with manager.store.change() as document:
-            (find_by_id(document, record["id"]) or {})["digest"] = digest
+            if (current := find_by_id(document, record["id"])) is not None:
+                current["digest"] = digest
     await replicas.wait_for_majority(record | {"digest": digest})
 
 
-async def finish_reading(manager: Manager, cluster: ClusterRef, _: Record) -> None:
+async def finish_reading(manager: Manager, cluster: ClusterRef, _: ClusterRecord) -> None:
     """Export the manual snapshots of a cluster that has stopped, and wait for all work that reads it."""
     await manager.get_component(StoredSnapshots).refresh([cluster], _LAST_REFRESH_S)
     async with manager.store.change() as document:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import time
+from typing import Final
 
 from aurora_mysql.cluster.state.api_snapshots import format_stored_name
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.backups import records
 from aurora_mysql.manager.services.backups.automated import AUTOMATED
@@ -38,11 +39,15 @@ from aurora_mysql.manager.services.rds.names import (
 )
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, find_cluster
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.backups import SnapshotRecord
+from aurora_mysql.manager.tables.clusters import ClusterRecord, Source
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("rds", tasks=[write_snapshots])
 
 MAX_SNAPSHOTS, MAX_NAME_CHARS = 100, 255
-_NAME, _SOURCE, _TARGET = (f"{prefix}DBClusterSnapshotIdentifier" for prefix in ("", "Source", "Target"))
+_NAME: Final = "DBClusterSnapshotIdentifier"
+_SOURCE, _TARGET = f"Source{_NAME}", f"Target{_NAME}"
 _RESOURCE = find_resources(ARN_KIND, _NAME)
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
@@ -67,17 +72,17 @@ async def create_snapshot(call: Call) -> Params:
     return {"DBClusterSnapshot": _describe(document, record)}
 
 
-def _add_final_snapshot(change: hooks.Change) -> None:
+def _add_final_snapshot(change: hooks.Change[ClusterRecord]) -> None:
     if name := change.record["final_snapshot"]:
         change.call.require("rds:CreateDBClusterSnapshot", format_arn(change.call.manager, ARN_KIND, name))
         records.require_volume(change.record)
-        source = {"until_us": None, "is_final": True}
+        source: Source = {"until_us": None, "is_final": True}
         _add_cluster_snapshot(change.call, change.document, "FinalDBSnapshotIdentifier", change.record, source)
 
 
 def _add_cluster_snapshot(
-    call: Call, document: Document, member: str, cluster: hooks.Record, source: Params
-) -> hooks.Record:
+    call: Call, document: Document, member: str, cluster: ClusterRecord, source: Source
+) -> SnapshotRecord:
     described = cluster["attributes"]
     record = records.build_record(call.manager, cluster)
     record["source"] = source | {"cluster": described["DBClusterIdentifier"]}
@@ -86,7 +91,7 @@ def _add_cluster_snapshot(
     return record
 
 
-def _add_record(call: Call, document: Document, member: str, record: hooks.Record, tags_from: str) -> None:
+def _add_record(call: Call, document: Document, member: str, record: SnapshotRecord, tags_from: str) -> None:
     """Add a snapshot that the parameter `member` names. Without `Tags`, it gets the tags of the ARN `tags_from`."""
     name, tags = check_identifier(call.params[member], member, MAX_NAME_CHARS), list_tags(document, tags_from)
     if (other := document[SNAPSHOTS].get(name)) is not None:
@@ -102,7 +107,7 @@ def _add_record(call: Call, document: Document, member: str, record: hooks.Recor
     record_event(document, EVENT_SOURCE, name, ["backup"], "Creating manual cluster snapshot")
 
 
-def _qualify_name(call: Call, document: Document, adopted: hooks.Record) -> None:
+def _qualify_name(call: Call, document: Document, adopted: SnapshotRecord) -> None:
     """Free the name of a snapshot of the command line, which has never kept the API from using that name."""
     old_name, old_arn = adopted["attributes"][_NAME], adopted["attributes"]["DBClusterSnapshotArn"]
     name = records.choose_adopted_name(document, adopted)
@@ -124,15 +129,16 @@ async def copy_snapshot(call: Call) -> Params:
     async with manager.store.change() as document:
         source = find_available_snapshot(manager, document, params[_SOURCE])
         source_arn = source["attributes"]["DBClusterSnapshotArn"]
-        key = {"StorageEncrypted": True, "KmsKeyId": params["KmsKeyId"]} if params.get("KmsKeyId") else {}
-        record = {
+        record: SnapshotRecord = {
             "id": records.generate_snapshot_id(),
             "attributes": source["attributes"]
-            | key
             | {"Status": "copying", "PercentProgress": 0, "SourceDBClusterSnapshotArn": source_arn},
-            "inherits": source["inherits"] | {"parameters": source["inherits"]["parameters"] | key},
+            "inherits": source["inherits"] | {"parameters": source["inherits"]["parameters"].copy()},
             "source": records.describe_source(seen) | {"new_key": new_key},
         }
+        if key_id := params.get("KmsKeyId"):
+            record["attributes"] |= {"StorageEncrypted": True, "KmsKeyId": key_id}
+            record["inherits"]["parameters"] |= {"StorageEncrypted": True, "KmsKeyId": key_id}
         _add_record(call, document, _TARGET, record, source_arn if params.get("CopyTags") else "")
     return {"DBClusterSnapshot": _describe(document, record)}
 
@@ -161,7 +167,7 @@ async def describe_snapshots(call: Call) -> Params:
     snapshots = [
         _describe(document, record)
         for record in apply_filters(params, found, _FILTERS)
-        if all(record["attributes"][member] == value for member, value in wanted.items() if value)
+        if all(record["attributes"].get(member) == value for member, value in wanted.items() if value)
     ]
     return paginate(params, "DBClusterSnapshots", snapshots, by_members("SnapshotCreateTime", _NAME))
 
@@ -204,7 +210,7 @@ async def modify_snapshot_attribute(call: Call) -> Params:
     return result
 
 
-def _describe(document: Document, record: hooks.Record) -> Params:
+def _describe(document: Document, record: SnapshotRecord) -> Params:
     attributes = record["attributes"]
     return {**attributes, "TagList": list_tags(document, attributes["DBClusterSnapshotArn"])}
 

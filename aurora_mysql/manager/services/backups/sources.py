@@ -11,21 +11,24 @@ from datetime import UTC, datetime, timedelta
 from typing import TypeVar
 
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
-from aurora_mysql.errors import StorageError
-from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Manager, Params
-from aurora_mysql.manager.services.backups.files import (
+from aurora_mysql.cluster.process.status_document import VolumeDocument
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
+from aurora_mysql.cluster.state.snapshots import (
     ExportedSnapshot,
-    Progress,
+    OnProgress,
     SourceCluster,
     SourceSnapshot,
     StoredSnapshot,
 )
+from aurora_mysql.errors import StorageError
+from aurora_mysql.manager.core.clusters import ClusterRef
+from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.backups.records import find_by_id, get_snapshots_dir
 from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotReplicas
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.keys import check_key, resolve_key
 from aurora_mysql.manager.services.rds.records import find_by_resource_id
+from aurora_mysql.manager.tables.backups import Inherited, SnapshotRecord
 
 T = TypeVar("T")
 
@@ -37,7 +40,7 @@ def to_microseconds(instant: datetime) -> int:
     return (instant.replace(tzinfo=instant.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1)
 
 
-async def choose_new_key(manager: Manager, params: Params, inherited: Record) -> str:
+async def choose_new_key(manager: Manager, params: Params, inherited: Inherited) -> str:
     """Return the specification of the request's KmsKeyId, or "" if the source's key stays. Raises ApiError."""
     wanted, current = params.get("KmsKeyId"), inherited["parameters"].get("KmsKeyId")
     if not wanted or wanted == current:
@@ -80,17 +83,17 @@ async def open_snapshot(manager: Manager, snapshot_id: str) -> SourceSnapshot:
     return ExportedSnapshot(get_snapshots_dir(manager) / snapshot_id, manager.config.encryption_key)
 
 
-async def open_stored(manager: Manager, snapshot: Record) -> SourceSnapshot:
+async def open_stored(manager: Manager, snapshot: SnapshotRecord) -> SourceSnapshot:
     cluster = find_by_resource_id(manager, snapshot["attributes"]["DbClusterResourceId"])
     if cluster is None:
         raise ControlError("the snapshot's cluster no longer exists")
     return StoredSnapshot(await open_cluster(manager, cluster.identifier), snapshot["stored_name"])
 
 
-async def fetch_volume(cluster: ClusterRef) -> Params:
+async def fetch_volume(cluster: ClusterRef) -> VolumeDocument:
     """Return the writer's status of the volume. Raises NoResponseError if there is no writer now."""
     try:
-        volume: Params | None = await cluster.call("supervisor", "volume")
+        volume = await cluster.call("supervisor", SupervisorRpc.volume())
     except ControlError as error:
         raise NoResponseError(str(error)) from None
     if volume is None:
@@ -104,7 +107,7 @@ class CopyThreads:
     def __init__(self, _: Manager) -> None:
         self._pool = ThreadPoolExecutor(_MAX_PARALLEL_COPIES, thread_name_prefix="backups")
 
-    async def run(self, work: Callable[[Progress], T]) -> T:
+    async def run(self, work: Callable[[OnProgress], T]) -> T:
         """Run `work`. A caller that is cancelled waits until the work has ended after its current chunk."""
         cancelled = threading.Event()
 

@@ -10,19 +10,19 @@ import logging
 from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
-from aurora_mysql.cluster.state.api_snapshots import SETTINGS_NAME
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.api_snapshots import SETTINGS_NAME, SnapshotPlaces
+from aurora_mysql.cluster.state.snapshots import SourceCluster
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import records
-from aurora_mysql.manager.services.backups.files import SourceCluster
-from aurora_mysql.manager.services.backups.records import DROPPED, NAME
+from aurora_mysql.manager.services.backups.records import NAME
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.names import resolve_name
 from aurora_mysql.manager.services.rds.new_cluster import MAX_CLUSTERS
 from aurora_mysql.manager.services.rds.records import find_by_resource_id
+from aurora_mysql.manager.tables.clusters import ClusterRecord
+from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.store import Checkpoint
@@ -84,7 +84,7 @@ class StoredSnapshots:
     async def _compare(self, cluster: ClusterRef) -> None:
         manager, source = self._manager, SourceCluster(cluster.directory, None, "")
         known = records.list_of_cluster(manager.document, cluster.resource_id)
-        dropped = manager.document[CLUSTERS][cluster.identifier].get(DROPPED, [])
+        dropped = manager.document[CLUSTERS][cluster.identifier].get("dropped_snapshots", [])
         known_names = {record["stored_name"] for record in known if "stored_name" in record}
         names, new = await asyncio.get_running_loop().run_in_executor(
             self._threads, _list_stored, source, dropped, known_names
@@ -97,7 +97,7 @@ class StoredSnapshots:
             async with manager.store.change() as document:
                 if (current := find_by_resource_id(manager, cluster.resource_id)) is not None:
                     record = document[CLUSTERS][current.identifier]
-                    record[DROPPED] = record.get(DROPPED, [])[len(dropped) :]
+                    record["dropped_snapshots"] = record.get("dropped_snapshots", [])[len(dropped) :]
                     _forget(document, cluster.resource_id, gone)
                     _adopt(manager, document, record, new)
 
@@ -128,9 +128,9 @@ def _forget(document: Document, resource_id: str, snapshot_ids: Collection[str])
                 records.remove_record(document, record["attributes"][NAME])
 
 
-def _adopt(manager: Manager, document: Document, cluster: hooks.Record, snapshots: list[Checkpoint]) -> None:
+def _adopt(manager: Manager, document: Document, cluster: ClusterRecord, snapshots: list[Checkpoint]) -> None:
     own = records.list_of_cluster(document, cluster["attributes"]["DbClusterResourceId"])
-    taken = {*cluster[DROPPED], *(record.get("stored_name") for record in own)}
+    taken = {*cluster["dropped_snapshots"], *(record.get("stored_name") for record in own)}
     room = MAX_ADOPTED - sum("is_adopted" in record for record in document[records.SNAPSHOTS].values())
     for snapshot in [snapshot for snapshot in snapshots if snapshot.name not in taken][: max(room, 0)]:
         record = records.build_record(manager, cluster)
@@ -140,8 +140,8 @@ def _adopt(manager: Manager, document: Document, cluster: hooks.Record, snapshot
             "PercentProgress": 100,
             "SnapshotCreateTime": snapshot.created_us / 1e6,
         }
-        for members in (record["attributes"], record["inherits"]["parameters"]):
-            members["StorageEncrypted"] = bool(snapshot.root)  # an imported or copied snapshot has a key of its own
+        is_encrypted = bool(snapshot.root)  # an imported or copied snapshot has a key of its own
+        record["attributes"]["StorageEncrypted"] = record["inherits"]["parameters"]["StorageEncrypted"] = is_encrypted
         records.store_record(manager, document, records.choose_adopted_name(document, record), record, "manual")
 
 
@@ -151,35 +151,40 @@ async def _keep_lists_current(manager: Manager) -> None:
         await asyncio.sleep(_INTERVAL_S)
 
 
-def _derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
-    settings = {}
+def _derive_settings(manager: Manager, cluster: ClusterRef) -> dict[str, SnapshotPlaces] | None:
+    settings: dict[str, SnapshotPlaces] = {}
     for record in records.list_of_cluster(manager.document, cluster.resource_id):
         if "is_adopted" not in record:
-            stored = {"stored_name": record["stored_name"]} if "stored_name" in record else {}
-            path = (
-                {} if record.get("is_only_stored") else {"path": str(records.get_snapshots_dir(manager) / record["id"])}
-            )
-            settings[record["attributes"][NAME]] = stored | path
+            places = settings[record["attributes"][NAME]] = SnapshotPlaces()
+            if "stored_name" in record:
+                places["stored_name"] = record["stored_name"]
+            if not record.get("is_only_stored"):
+                places["path"] = str(records.get_snapshots_dir(manager) / record["id"])
     return settings or None
 
 
-def _remove_with_cluster(_: Manager, document: Document, cluster: hooks.Record) -> None:
+def _remove_with_cluster(_: Manager, document: Document, cluster: ClusterRecord) -> None:
     """Remove the snapshots that only the cluster's store has. The others may stay in its bucket."""
     for record in records.list_of_cluster(document, cluster["attributes"]["DbClusterResourceId"]):
         if record.get("is_only_stored"):
             records.remove_record(document, record["attributes"][NAME])
 
 
-def _follow_rename(_: Manager, document: Document, cluster: hooks.Record, old_name: str) -> None:
+def _follow_rename(_: Manager, document: Document, cluster: ClusterRecord, old_name: str) -> None:
     name = cluster["attributes"]["DBClusterIdentifier"]
     for record in records.list_of_cluster(document, cluster["attributes"]["DbClusterResourceId"]):
         record["attributes"]["DBClusterIdentifier"] = name
-    tables = (CLUSTERS, records.SNAPSHOTS, records.EXPORT_TASKS)
-    for reader in (reader for table in tables for reader in document[table].values()):
+    readers: list[records.SourceReader] = [
+        *document[CLUSTERS].values(),
+        *document[records.SNAPSHOTS].values(),
+        *document[records.EXPORT_TASKS].values(),
+    ]
+    for reader in readers:
         if reader.get("source", {}).get("cluster") == old_name:
             reader["source"]["cluster"] = name
 
 
 hooks.CLUSTER_CLEANUPS.append(_remove_with_cluster)
 hooks.CLUSTER_RENAMES.append(_follow_rename)
-SERVICE = Service("rds", tasks=[_keep_lists_current], settings={SETTINGS_NAME: _derive_settings})
+SERVICE = Service("rds", tasks=[_keep_lists_current])
+SERVICE.add_settings(SETTINGS_NAME, _derive_settings)

@@ -9,16 +9,18 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from aurora_mysql.backup.times import format_instant
+from aurora_mysql.cluster.state.snapshots import SourceCluster
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.services.backups.files import SourceCluster
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.backups.records import READABLE_STATUSES
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.observer import Observer
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
+from aurora_mysql.manager.tables.clusters import BackupLengths
 from aurora_mysql.storage.checkpoints.shortening import describe_cause
 
 log = logging.getLogger(__name__)
@@ -74,19 +76,20 @@ def _try_read_start(source: SourceCluster) -> int | str:
 
 async def fetch_windows(manager: Manager, cluster: ClusterRef, max_age_s: float = 0.0) -> Windows:
     """Return a cluster's windows. Raises ApiError if its history can't be read."""
-    record, attributes = manager.document[CLUSTERS].get(cluster.identifier, {}), cluster.attributes
-    lengths = {
+    record, attributes = manager.document[CLUSTERS].get(cluster.identifier), cluster.attributes
+    lengths: BackupLengths = {
         "retention_s": attributes["BackupRetentionPeriod"] * DAY_S,
         "backtrack_window_s": attributes["BacktrackWindow"],
     }
-    if cluster.is_home:  # its configuration is not limited to whole days
+    if cluster.is_home and record is not None:  # its configuration is not limited to whole days
         lengths |= record.get("configured_backup", {}) | record.get("backup", {})
     start_us = await manager.get_component(HistoryStarts).fetch(cluster, max_age_s)
     now_us, is_empty = time.time_ns() // 1000, start_us == _NO_COMMIT_US
     if is_empty or not cluster.is_home:  # a restored cluster's history starts with its source's last commit
         start_us = max(start_us, round(attributes["ClusterCreateTime"] * 1e6))
     restore_us, backtrack_us = (
-        max(start_us, now_us - round(lengths[name] * 1e6)) for name in ("retention_s", "backtrack_window_s")
+        max(start_us, now_us - round(length_s * 1e6))
+        for length_s in (lengths["retention_s"], lengths["backtrack_window_s"])
     )
     return Windows(now_us, restore_us, backtrack_us if lengths["backtrack_window_s"] else None, is_empty)
 
@@ -117,15 +120,15 @@ async def _add_windows(manager: Manager, cluster: ClusterRef, description: Param
 
 def _find_archived_us(manager: Manager, cluster: ClusterRef) -> int | None:
     """Return the time up to which the cluster's bucket is complete, or None if it has none or that is not known."""
-    volume = (manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("volume") or {}
-    until = volume.get("archive", {}).get("complete_until")
+    volume = manager.get_component(Observer).get_last_volume(cluster.resource_id)
+    until = volume["archive"].get("complete_until") if volume and "archive" in volume else None
     return None if until is None else round(datetime.fromisoformat(until).timestamp() * 1e6)
 
 
 async def _report_shortening(manager: Manager, cluster: ClusterRef) -> None:
     """Record an event when the window becomes too short, and when it is complete again."""
-    backup = (manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("backup")
-    if backup is None:
+    status = manager.get_component(Observer).get_last(cluster.resource_id)
+    if status is None or (backup := status.get("backup")) is None:
         return
     cause = backup.get("shortened_by")
     if cause == manager.document[CLUSTERS][cluster.identifier].get("shortened_by"):

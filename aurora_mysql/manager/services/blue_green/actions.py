@@ -7,16 +7,16 @@ import time
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.managed_overrides import FORCED_VARIABLES
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import list_tags, remove_tags
 from aurora_mysql.manager.services.backups.records import require_volume
 from aurora_mysql.manager.services.blue_green import checks, records, statements
 from aurora_mysql.manager.services.blue_green.monitor import watch_deployments
 from aurora_mysql.manager.services.blue_green.provisioning import add_green, derive_forced_variables, generate_suffix
-from aurora_mysql.manager.services.blue_green.records import ARN_KIND, Deployment, Member, Status
+from aurora_mysql.manager.services.blue_green.records import ARN_KIND, Status
 from aurora_mysql.manager.services.ec2.groups import EXTRA_RULES
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import check_values
@@ -33,8 +33,12 @@ from aurora_mysql.manager.services.rds.records import (
     set_master_password,
 )
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.clusters import ClusterRecord
+from aurora_mysql.manager.tables.deployments import Deployment, Member
+from aurora_mysql.manager.tables.document import Document
 
-SERVICE = Service("rds", tasks=[watch_deployments], settings={FORCED_VARIABLES: derive_forced_variables})
+SERVICE = Service("rds", tasks=[watch_deployments])
+SERVICE.add_settings(FORCED_VARIABLES, derive_forced_variables)
 
 MAX_DEPLOYMENTS = 100
 _ID, _NAME = "BlueGreenDeploymentIdentifier", "BlueGreenDeploymentName"
@@ -59,16 +63,16 @@ def _find(call: Call, document: Document) -> tuple[str, Deployment]:
 
 
 def _describe(manager: Manager, document: Document, identifier: str, deployment: Deployment) -> Params:
-    resources, status = records.index_resources(document), deployment["status"]
+    arns, status = records.index_arns(document), deployment["status"]
 
     def describe_member(member: Member) -> Params:
-        blue, green = resources.get(member["blue"]), resources.get(member["green"])
+        blue, green = arns.get(member["blue"]), arns.get(member["green"])
         shown = Status.AVAILABLE if status in (Status.INVALID, Status.DELETING) else status
         if status != Status.COMPLETED and not (blue and green):
             shown = "MISSING_TARGET" if blue else "MISSING_SOURCE"
         return {
-            "SourceMember": records.get_arn(blue) if blue else member["blue_arn"],
-            "TargetMember": records.get_arn(green) if green else member["green_arn"],
+            "SourceMember": blue or member["blue_arn"],
+            "TargetMember": green or member["green_arn"],
             "Status": str(shown),
         }
 
@@ -79,7 +83,7 @@ def _describe(manager: Manager, document: Document, identifier: str, deployment:
         "Source": members[0]["SourceMember"],
         "Target": members[0]["TargetMember"],
         "SwitchoverDetails": members,
-        "Tasks": _describe_tasks(status, resources.get(deployment["cluster"]["green"])),
+        "Tasks": _describe_tasks(status, records.index_clusters(document).get(deployment["cluster"]["green"])),
         "Status": str(status),
         "StatusDetails": deployment["details"] or None,
         "CreateTime": deployment["created_s"],
@@ -87,7 +91,7 @@ def _describe(manager: Manager, document: Document, identifier: str, deployment:
     }
 
 
-def _describe_tasks(status: str, green: hooks.Record | None) -> list[Params]:
+def _describe_tasks(status: str, green: ClusterRecord | None) -> list[Params]:
     cluster_status = "" if green is None else green["attributes"]["Status"]
     states = {"creating": ("IN_PROGRESS", "PENDING"), "failed": ("FAILED", "PENDING")}.get(
         cluster_status, ("COMPLETED", "IN_PROGRESS" if status == Status.PROVISIONING else "COMPLETED")
@@ -138,7 +142,7 @@ def _check_room(document: Document, name: str) -> None:
         raise ApiError("LimitExceeded", f"A manager has at most {MAX_DEPLOYMENTS} blue/green deployments.")
 
 
-def _find_source(call: Call, document: Document) -> hooks.Record:
+def _find_source(call: Call, document: Document) -> ClusterRecord:
     if ":db:" in call.params["Source"]:
         raise ApiError("SourceDatabaseNotSupportedFault", "Source must be the ARN of a cluster, not of an instance.")
     if not call.params["Source"].startswith("arn:"):
@@ -222,11 +226,11 @@ async def delete_deployment(call: Call) -> Params:
 
 
 def _release_clusters(call: Call, document: Document, deployment: Deployment) -> None:
-    resources, remove_account = records.index_resources(document), statements.build_account_removal(deployment)
+    resources, remove_account = records.index_clusters(document), statements.build_account_removal(deployment)
     green = resources[deployment["cluster"]["green"]]
     statements.queue_statements(resources[deployment["cluster"]["blue"]], [remove_account])
     if call.params.get("DeleteTarget"):
-        call.require("rds:DeleteDBCluster", records.get_arn(green))
+        call.require("rds:DeleteDBCluster", green["attributes"]["DBClusterArn"])
         mark_for_deletion(call, document, green, {"SkipFinalSnapshot": True, "DeleteDBInstances": True})
     elif deployment["status"] == Status.PROVISIONING:
         raise ApiError(_INVALID_STATE, "The green cluster is not complete yet, so it can't be kept. Set DeleteTarget.")
@@ -234,19 +238,19 @@ def _release_clusters(call: Call, document: Document, deployment: Deployment) ->
         statements.queue_statements(green, [*statements.STOP_FOLLOWING, remove_account])
 
 
-def _refuse_member(document: Document, cluster: hooks.Record, change: str) -> None:
-    if (found := records.find_active(document, records.get_resource_id(cluster))) is not None:
+def _refuse_member(document: Document, cluster: ClusterRecord, change: str) -> None:
+    if (found := records.find_active(document, cluster["attributes"]["DbClusterResourceId"])) is not None:
         name = cluster["attributes"]["DBClusterIdentifier"]
         message = f"DBCluster {name} belongs to the blue/green deployment {found[0]}, so it can't {change}."
         raise ApiError(_INVALID_CLUSTER_STATE, message)
 
 
-def _check_modification(change: hooks.Change) -> None:
+def _check_modification(change: hooks.Change[ClusterRecord]) -> None:
     """Keep the addresses that replication uses, and give green the master password, which the binary log omits."""
-    found = records.find_active(change.document, records.get_resource_id(change.record))
+    found = records.find_active(change.document, change.record["attributes"]["DbClusterResourceId"])
     if found is None:
         return
-    resources = records.index_resources(change.document)
+    resources = records.index_clusters(change.document)
     blue, green = resources[found[1]["cluster"]["blue"]], resources[found[1]["cluster"]["green"]]
     if "NewDBClusterIdentifier" in change.params or blue["attributes"]["Port"] != green["attributes"]["Port"]:
         _refuse_member(change.document, change.record, "change its name or port")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from aurora_mysql.cluster.instance.log_position import LogPosition
+from aurora_mysql.cluster.process.instance_rpc import LogPosition, WriterRpc
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.services.blue_green.records import Deployment
 from aurora_mysql.manager.services.blue_green.statements import read_replica_status, run_sql
 from aurora_mysql.manager.services.rds.engines import POSTGRESQL
+from aurora_mysql.manager.tables.deployments import Deployment
 from aurora_mysql.replication.source.unlogged import ACCOUNTS, POSTGRESQL_DEFINITIONS, SKIPPED
 
 #: On blue, a transaction that has been writing for this long delays the switchover.
@@ -34,8 +34,7 @@ _FIND_TABLE_LOCKS = """
 
 
 async def fetch_position(cluster: ClusterRef, *, with_counters: bool = False) -> LogPosition:
-    position: LogPosition = await cluster.call("supervisor", "log_position", with_counters=with_counters)
-    return position
+    return await cluster.call("supervisor", WriterRpc.log_position(with_counters=with_counters))
 
 
 def describe_unlogged(before: Mapping[str, str], now: Mapping[str, str], engine: str) -> str:

@@ -7,21 +7,21 @@ import itertools
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.blue_green import records
-from aurora_mysql.manager.services.blue_green.records import Deployment
 from aurora_mysql.manager.services.rds.custom_endpoints import MEMBER_LISTS, list_custom_endpoints
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.instances import MAX_NAME_CHARS
 from aurora_mysql.manager.services.rds.names import add_suffix
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.services.rds.renames import rename_cluster, rename_instance
+from aurora_mysql.manager.tables.clusters import InstanceRecord
+from aurora_mysql.manager.tables.deployments import Deployment
+from aurora_mysql.manager.tables.document import Document
 
 
 def exchange_names(manager: Manager, document: Document, deployment: Deployment) -> None:
     """Rename blue to NAME-old1, and green to NAME. Raises ApiError, after which the document must be discarded."""
-    resources = records.index_resources(document)
-    blue, green = resources[deployment["cluster"]["blue"]], resources[deployment["cluster"]["green"]]
+    clusters, resources = records.index_clusters(document), records.index_instances(document)
+    blue, green = clusters[deployment["cluster"]["blue"]], clusters[deployment["cluster"]["green"]]
     name, endpoint = blue["attributes"]["DBClusterIdentifier"], blue["attributes"]["Endpoint"]
     members = [one for one in deployment["instances"] if one["blue"] in resources and one["green"] in resources]
     successors = {_get_name(resources[one["blue"]]): resources[one["green"]] for one in members}
@@ -46,9 +46,10 @@ def exchange_names(manager: Manager, document: Document, deployment: Deployment)
         raise ApiError("InvalidVPCNetworkStateFault", "There are too few free addresses for the renamed blue cluster.")
     for custom in moved:
         custom["DBClusterIdentifier"] = name
-        custom |= {key: [one for one in custom[key] if one in successors] for key in MEMBER_LISTS}
+        for key in MEMBER_LISTS:
+            custom[key] = [one for one in custom[key] if one in successors]
     for member in (deployment["cluster"], *members):
-        member.update(records.build_member(resources[member["blue"]], resources[member["green"]]))
+        member.update(records.build_member(document, member["blue"], member["green"]))
 
 
 def _choose_suffix(document: Document, cluster: str, instances: list[str]) -> str:
@@ -61,5 +62,5 @@ def _choose_suffix(document: Document, cluster: str, instances: list[str]) -> st
     )
 
 
-def _get_name(instance: Record) -> str:
-    return str(instance["attributes"]["DBInstanceIdentifier"])
+def _get_name(instance: InstanceRecord) -> str:
+    return instance["attributes"]["DBInstanceIdentifier"]

@@ -9,11 +9,12 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.blue_green import checks, records
-from aurora_mysql.manager.services.blue_green.records import Deployment, Status
+from aurora_mysql.manager.services.blue_green.records import Status
 from aurora_mysql.manager.services.blue_green.statements import read_replica_status
 from aurora_mysql.manager.services.blue_green.switchover import Switchover
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
+from aurora_mysql.manager.tables.deployments import Deployment
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +63,7 @@ async def _assess(manager: Manager, deployment: Deployment) -> tuple[str, str]:
         return Status.INVALID, f"The cluster {green.identifier} can't be created. Its events say why"
     states = {one["attributes"]["DBInstanceStatus"] for one in list_instances(document, green.identifier)}
     is_creating = status == Status.PROVISIONING and "creating" in states
-    if is_creating or records.index_resources(document)[member["green"]]["operations"]:
+    if is_creating or records.index_clusters(document)[member["green"]]["operations"]:
         return status, deployment["details"]
     if defect := await checks.find_defect(deployment, blue, green):
         return Status.INVALID, defect
@@ -84,7 +85,7 @@ async def _store_status(manager: Manager, identifier: str, seen: Deployment, sta
             return  # a request has changed it meanwhile
         deployment["status"], deployment["details"] = status, details
         if status != seen["status"]:
-            blue = records.index_resources(document)[deployment["cluster"]["blue"]]["attributes"]
+            blue = records.index_clusters(document)[deployment["cluster"]["blue"]]["attributes"]
             is_valid = status == Status.AVAILABLE
             message = f"The blue/green deployment {deployment['name']} is {'available' if is_valid else 'invalid'}"
             category = "notification" if is_valid else "failure"

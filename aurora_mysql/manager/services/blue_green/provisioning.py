@@ -11,68 +11,72 @@ import time
 from functools import partial
 
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.context import Call, Manager
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import add_tags, list_tags
 from aurora_mysql.manager.services.backups import files
 from aurora_mysql.manager.services.backups.records import collect_inherited
 from aurora_mysql.manager.services.backups.sources import CopyThreads, open_cluster
 from aurora_mysql.manager.services.blue_green import records, statements
 from aurora_mysql.manager.services.blue_green.checks import fetch_position
-from aurora_mysql.manager.services.blue_green.records import Deployment, Status
+from aurora_mysql.manager.services.blue_green.records import Status
 from aurora_mysql.manager.services.blue_green.statements import run_sql
 from aurora_mysql.manager.services.ec2.groups import list_attached_ids
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import name_default_group
-from aurora_mysql.manager.services.rds.auto_pause import IS_AUTO_PAUSE_ON
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.instances import MAX_NAME_CHARS, add_instance
 from aurora_mysql.manager.services.rds.names import add_suffix, format_arn
 from aurora_mysql.manager.services.rds.new_cluster import add_cluster
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances, queue_operation
+from aurora_mysql.manager.tables.clusters import (
+    ClusterAttributes,
+    ClusterIdentity,
+    ClusterRecord,
+    InstanceIdentity,
+    InstanceRecord,
+    Modifiable,
+    OperationArguments,
+    Source,
+)
+from aurora_mysql.manager.tables.deployments import Deployment
+from aurora_mysql.manager.tables.document import Document, select_fields
 from aurora_mysql.session.tls import CERTIFICATE_FILE, LOGIN_KEY_FILE
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 
 #: The kinds of the green cluster's source and of its first operation.
 _SOURCE, _FOLLOW = "blue", "follow"
-#: Green has all of blue's other attributes.
-_OWN_CLUSTER_MEMBERS = (
-    *("DBClusterIdentifier", "DBClusterArn", "DbClusterResourceId", "Status", "ClusterCreateTime", "EngineVersion"),
-    *("Endpoint", "ReaderEndpoint", "RoutingEndpoint", "DBClusterParameterGroup"),
-)
-_OWN_INSTANCE_MEMBERS = (
-    *("DBInstanceIdentifier", "DBInstanceArn", "DbiResourceId", "DBInstanceStatus", "InstanceCreateTime", "Endpoint"),
-    *("DBClusterIdentifier", "DBInstanceClass", "DBParameterGroups"),
-)
 _FILTERS = ("DO_DB", "IGNORE_DB", "DO_TABLE", "IGNORE_TABLE", "WILD_DO_TABLE", "WILD_IGNORE_TABLE", "REWRITE_DB")
 #: With the columns' names in the log, green's tables may have more columns than blue's.
-_BLUE_VARIABLES = {"log_bin": True, "gtid_mode": "ON", "binlog_row_metadata": "FULL"}
+_BLUE_VARIABLES: dict[str, ParameterValue] = {"log_bin": True, "gtid_mode": "ON", "binlog_row_metadata": "FULL"}
 
 
 def generate_suffix(length: int) -> str:
     return "".join(secrets.choice(string.ascii_lowercase + string.digits) for _ in range(length))
 
 
-def add_green(call: Call, document: Document, blue: hooks.Record) -> Deployment:
+def add_green(call: Call, document: Document, blue: ClusterRecord) -> Deployment:
     """Add the records of the green cluster and its instances inside a `store.change()`. Raises ApiError."""
     suffix = generate_suffix(6)
     green = _add_cluster(call, document, blue, f"-green-{suffix}")
     models = list_instances(document, blue["attributes"]["DBClusterIdentifier"])
     # A new cluster's first instance becomes its writer.
     models.sort(key=lambda record: record["attributes"]["DBInstanceIdentifier"] != blue.get("last_writer"))
-    instances = [
-        records.build_member(model, _add_instance(call, document, model, blue, green, f"-green-{suffix}"))
-        for model in models
-    ]
+    instances = []
+    for model in models:
+        added = _add_instance(call, document, model, blue, green, f"-green-{suffix}")["attributes"]
+        instances.append(records.build_member(document, model["attributes"]["DbiResourceId"], added["DbiResourceId"]))
     queue_operation(green, _FOLLOW)
     return Deployment(
         name=call.params["BlueGreenDeploymentName"],
         created_s=time.time(),
         status=Status.PROVISIONING,
         details="",
-        cluster=records.build_member(blue, green),
+        cluster=records.build_member(
+            document, blue["attributes"]["DbClusterResourceId"], green["attributes"]["DbClusterResourceId"]
+        ),
         instances=instances,
         user=f"rdsrepl_{suffix}",
         host=green["attributes"]["Endpoint"],
@@ -84,11 +88,12 @@ def add_green(call: Call, document: Document, blue: hooks.Record) -> Deployment:
     )
 
 
-def _add_cluster(call: Call, document: Document, blue: hooks.Record, suffix: str) -> hooks.Record:
+def _add_cluster(call: Call, document: Document, blue: ClusterRecord, suffix: str) -> ClusterRecord:
     model, given = blue["attributes"], call.params
     name = add_suffix(model["DBClusterIdentifier"], suffix)
     call.require("rds:CreateDBCluster", format_arn(call.manager, "cluster", name))
-    params = collect_inherited(blue)["parameters"] | {
+    params: Params = {
+        **collect_inherited(blue)["parameters"],
         "DBClusterIdentifier": name,
         "Port": model["Port"],
         "EngineVersion": given.get("TargetEngineVersion", model["EngineVersion"]),
@@ -96,18 +101,23 @@ def _add_cluster(call: Call, document: Document, blue: hooks.Record, suffix: str
         "VpcSecurityGroupIds": list_attached_ids(model),
     }
     group = _choose_group(given.get("TargetDBClusterParameterGroupName"), model["DBClusterParameterGroup"], model)
-    source = {"kind": _SOURCE, "cluster": model["DBClusterIdentifier"], "new_key": ""}
+    source: Source = {"kind": _SOURCE, "cluster": model["DBClusterIdentifier"], "new_key": ""}
     named = dataclasses.replace(
         call, params=given | {"DBClusterParameterGroupName": given.get("TargetDBClusterParameterGroupName")}
     )
     green = add_cluster(named, document, params | {"DBClusterParameterGroupName": group}, source)
-    _copy_settings(document, blue, green, _OWN_CLUSTER_MEMBERS)
+    own, version = select_fields(ClusterIdentity, green["attributes"]), green["attributes"]["EngineVersion"]
+    green["attributes"] |= {**copy.deepcopy(model), **own, "EngineVersion": version}
+    if "is_auto_pause_on" in blue:
+        green["is_auto_pause_on"] = blue["is_auto_pause_on"]
+    _copy_windows(blue, green)
+    add_tags(document, own["DBClusterArn"], list_tags(document, model["DBClusterArn"]))
     return green
 
 
 def _add_instance(
-    call: Call, document: Document, model: hooks.Record, blue: hooks.Record, green: hooks.Record, suffix: str
-) -> hooks.Record:
+    call: Call, document: Document, model: InstanceRecord, blue: ClusterRecord, green: ClusterRecord, suffix: str
+) -> InstanceRecord:
     attributes, given = model["attributes"], call.params
     name = add_suffix(attributes["DBInstanceIdentifier"], suffix, MAX_NAME_CHARS)
     own_group = attributes["DBParameterGroups"][0]["DBParameterGroupName"]
@@ -120,22 +130,24 @@ def _add_instance(
     named = dataclasses.replace(call, params=params | {"DBParameterGroupName": given.get("TargetDBParameterGroupName")})
     named.require("rds:CreateDBInstance", format_arn(call.manager, "db", name))
     record = add_instance(named, document, params)
-    _copy_settings(document, model, record, _OWN_INSTANCE_MEMBERS)
+    own = select_fields(InstanceIdentity, record["attributes"])
+    record["attributes"] |= {**copy.deepcopy(attributes), **own}
+    _copy_windows(model, record)
+    add_tags(document, own["DBInstanceArn"], list_tags(document, attributes["DBInstanceArn"]))
     return record
 
 
-def _choose_group(wanted: str | None, current: str, blue: Params) -> str:
+def _choose_group(wanted: str | None, current: str, blue: ClusterAttributes) -> str:
     """Return the name of a parameter group, or "" for the default one, which depends on green's version."""
     return wanted or ("" if current == name_default_group(blue) else current)
 
 
-def _copy_settings(document: Document, model: hooks.Record, record: hooks.Record, own: tuple[str, ...]) -> None:
-    record["attributes"] |= copy.deepcopy({key: value for key, value in model["attributes"].items() if key not in own})
-    record |= copy.deepcopy({key: model[key] for key in ("windows_set_s", IS_AUTO_PAUSE_ON) if key in model})
-    add_tags(document, records.get_arn(record), list_tags(document, records.get_arn(model)))
+def _copy_windows(model: Modifiable, record: Modifiable) -> None:
+    if "windows_set_s" in model:
+        record["windows_set_s"] = dict(model["windows_set_s"])
 
 
-def derive_forced_variables(manager: Manager, cluster: ClusterRef) -> Settings:
+def derive_forced_variables(manager: Manager, cluster: ClusterRef) -> dict[str, ParameterValue] | None:
     """Return the variables that a deployment sets for as long as it needs them."""
     if (found := records.find_active(manager.document, cluster.resource_id)) is None:
         return None
@@ -152,7 +164,7 @@ def _find_deployment(manager: Manager, green: ClusterRef) -> tuple[str, Deployme
     return *found, blue
 
 
-async def _clone_blue(manager: Manager, green: ClusterRef, _: Params) -> None:
+async def _clone_blue(manager: Manager, green: ClusterRef, _: Source) -> None:
     identifier, deployment, blue = _find_deployment(manager, green)
     try:
         for statement in statements.build_account_statements(deployment):
@@ -171,7 +183,7 @@ async def _clone_blue(manager: Manager, green: ClusterRef, _: Params) -> None:
             current["gtids"], current["unlogged"] = position["gtids"], position["unlogged"]
 
 
-async def _follow_blue(manager: Manager, green: ClusterRef, _arguments: Params) -> None:
+async def _follow_blue(manager: Manager, green: ClusterRef, _arguments: OperationArguments) -> None:
     """Start green's replication. Every step can be repeated."""
     _, deployment, blue = _find_deployment(manager, green)
     if (await statements.read_replica_status(green)).get("Source_User") != deployment["user"]:

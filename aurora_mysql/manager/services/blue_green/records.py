@@ -1,19 +1,20 @@
-"""The stored form of a deployment. It names its clusters and instances by resource id, because their names change."""
+"""Find the records of deployments, and those of their clusters and instances."""
 
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import NotRequired, TypedDict
+from typing import Final
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
-from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.deployments import Deployment, Member
+from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.network.firewall import Rule
 
 ARN_KIND = "deployment"
 #: By identifier.
-_TABLE = "rds.blue_green_deployments"
+_TABLE: Final = "rds.blue_green_deployments"
 
 
 class Status(StrEnum):
@@ -24,49 +25,6 @@ class Status(StrEnum):
     FAILED = "SWITCHOVER_FAILED"
     COMPLETED = "SWITCHOVER_COMPLETED"
     DELETING = "DELETING"
-
-
-class Member(TypedDict):
-    """A cluster or an instance of blue, and its counterpart. The ARNs are for resources that have been deleted."""
-
-    blue: str
-    green: str
-    blue_arn: str
-    green_arn: str
-
-
-class Fence(TypedDict):
-    """Blue may have been made read-only at `since_s`. The statements `undo` restore its modes."""
-
-    since_s: float
-    undo: list[str]
-
-
-class Deployment(TypedDict):
-    """The field names are stored.
-
-    Attributes:
-        user, host, password: the account with which green reads blue's binary log. `host` is green's address.
-        server_id: green's id while it follows, which must differ from blue's.
-        gtids: blue's transactions that the clone contains.
-        unlogged: blue's last changes that its binary log omits, at the time of the clone.
-        deadline_s: the end of the running switchover's timeout.
-    """
-
-    name: str
-    created_s: float
-    status: str
-    details: str
-    cluster: Member
-    instances: list[Member]
-    user: str
-    host: str
-    password: str
-    server_id: int
-    gtids: str
-    unlogged: dict[str, str]
-    deadline_s: float
-    fence: NotRequired[Fence]
 
 
 def get_deployments(document: Document) -> dict[str, Deployment]:
@@ -82,24 +40,26 @@ def find_active(document: Document, resource_id: str) -> tuple[str, Deployment] 
     return None
 
 
-def index_resources(document: Document) -> dict[str, Record]:
-    """Return the records of all clusters and instances by resource id."""
-    clusters = {record["attributes"]["DbClusterResourceId"]: record for record in document[CLUSTERS].values()}
-    return clusters | {record["attributes"]["DbiResourceId"]: record for record in document[INSTANCES].values()}
+def index_clusters(document: Document) -> dict[str, ClusterRecord]:
+    """Return the records of all clusters by resource id."""
+    return {record["attributes"]["DbClusterResourceId"]: record for record in document[CLUSTERS].values()}
 
 
-def get_resource_id(record: Record) -> str:
-    return str(record["attributes"].get("DbiResourceId") or record["attributes"]["DbClusterResourceId"])
+def index_instances(document: Document) -> dict[str, InstanceRecord]:
+    """Return the records of all instances by resource id."""
+    return {record["attributes"]["DbiResourceId"]: record for record in document[INSTANCES].values()}
 
 
-def get_arn(record: Record) -> str:
-    return str(record["attributes"].get("DBInstanceArn") or record["attributes"]["DBClusterArn"])
+def index_arns(document: Document) -> dict[str, str]:
+    """Return the ARNs of all clusters and instances by resource id."""
+    clusters = {key: record["attributes"]["DBClusterArn"] for key, record in index_clusters(document).items()}
+    return clusters | {key: record["attributes"]["DBInstanceArn"] for key, record in index_instances(document).items()}
 
 
-def build_member(blue: Record, green: Record) -> Member:
-    return Member(
-        blue=get_resource_id(blue), green=get_resource_id(green), blue_arn=get_arn(blue), green_arn=get_arn(green)
-    )
+def build_member(document: Document, blue: str, green: str) -> Member:
+    """Return the member for two clusters or two instances, given their resource ids."""
+    arns = index_arns(document)
+    return Member(blue=blue, green=green, blue_arn=arns[blue], green_arn=arns[green])
 
 
 def list_follower_rules(document: Document, cluster: ClusterRef) -> list[Rule]:

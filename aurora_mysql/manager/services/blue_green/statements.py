@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from aurora_mysql.cluster.process.instance_rpc import SqlValue
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Manager, Params
-from aurora_mysql.manager.services.blue_green.records import Deployment
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import queue_operation
+from aurora_mysql.manager.tables.clusters import ClusterRecord, OperationArguments
+from aurora_mysql.manager.tables.deployments import Deployment
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account
 
@@ -18,23 +20,20 @@ _RUN_STATEMENTS = "statements"
 #: New commits wait behind a request for the global read lock, so a statement must not wait for long.
 LOCK_WAIT_S = 2
 #: The deployment's own changes stay out of the binary log, whatever the cluster's global settings are.
-_VARIABLES = {"sql_log_bin": False, "lock_wait_timeout": LOCK_WAIT_S, "sql_mode": ""}
+_VARIABLES: dict[str, SqlValue] = {"sql_log_bin": False, "lock_wait_timeout": LOCK_WAIT_S, "sql_mode": ""}
 _MAX_ROWS = 10_000
 #: The event, or its database, has been dropped since the statement was queued.
 _GONE_ERRORS = ("ERROR 1539:", "ERROR 1049:")
 
 STOP_FOLLOWING = ("STOP REPLICA", "RESET REPLICA ALL")
 
-Row = list[str | int | float | None]
 
-
-async def run_sql(cluster: ClusterRef, sql: str) -> list[Row]:
+async def run_sql(cluster: ClusterRef, sql: str) -> list[list[SqlValue]]:
     """Run a statement on the cluster's writer, and return its rows. Raises ControlError."""
     result = await cluster.query(sql, max_rows=_MAX_ROWS, variables=_VARIABLES)
     if result["truncated"]:
         raise ControlError(f"the result of {sql[:60]} is too large")
-    rows: list[Row] = result["rows"]
-    return rows
+    return result["rows"]
 
 
 async def read_replica_status(cluster: ClusterRef) -> dict[str, object]:
@@ -76,13 +75,13 @@ def build_source_change(deployment: Deployment, host: str, port: int) -> str:
     return "CHANGE REPLICATION SOURCE TO " + ", ".join(f"SOURCE_{name} = {value}" for name, value in options.items())
 
 
-def queue_statements(cluster: hooks.Record, statements: Sequence[str]) -> None:
+def queue_statements(cluster: ClusterRecord, statements: Sequence[str]) -> None:
     """Make the cluster's reconciler run statements as soon as it has a writer, also after a crash of the manager."""
     if statements:
         queue_operation(cluster, _RUN_STATEMENTS, statements=list(statements))
 
 
-async def _run_statements(_: Manager, cluster: ClusterRef, arguments: Params) -> None:
+async def _run_statements(_: Manager, cluster: ClusterRef, arguments: OperationArguments) -> None:
     for statement in arguments["statements"]:
         try:
             await run_sql(cluster, statement)

@@ -11,19 +11,21 @@ import copy
 import logging
 import time
 
+from aurora_mysql.cluster.process.instance_rpc import WriterRpc
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.blue_green import checks, records, statements
 from aurora_mysql.manager.services.blue_green.exchange import exchange_names
-from aurora_mysql.manager.services.blue_green.records import Deployment, Fence, Status
+from aurora_mysql.manager.services.blue_green.records import Status
 from aurora_mysql.manager.services.blue_green.statements import queue_statements, run_sql
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
 from aurora_mysql.manager.services.rds.renames import NameLocks
+from aurora_mysql.manager.tables.deployments import Deployment, Fence
+from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 
 log = logging.getLogger(__name__)
@@ -106,7 +108,7 @@ class Switchover:
 
     def _check_records(self, document: Document) -> None:
         """Raise an error unless both clusters are at rest, and the exchange of their names would succeed."""
-        resources = records.index_resources(document)
+        resources = records.index_clusters(document)
         for cluster in self._find_clusters():
             instances = list_instances(document, cluster.identifier)
             states = {cluster.attributes["Status"], *(one["attributes"]["DBInstanceStatus"] for one in instances)}
@@ -135,14 +137,14 @@ class Switchover:
             raise NotReadyError(prepared)
         await _wait_for_gtids(green, position["gtids"], _MAX_FENCE_S)
         await run_sql(green, "STOP REPLICA")
-        await green.call("supervisor", "raise_counters", counters=position["counters"])
+        await green.call("supervisor", WriterRpc.raise_counters(counters=position["counters"]))
         enable_events = await _plan_events(blue, green)
         if (await checks.fetch_position(blue))["gtids"] != position["gtids"]:
             raise NotReadyError("Blue is still being written")
         return enable_events
 
     def _complete(self, document: Document, enable_events: list[str]) -> None:
-        deployment, resources = records.get_deployments(document)[self._identifier], records.index_resources(document)
+        deployment, resources = records.get_deployments(document)[self._identifier], records.index_clusters(document)
         blue, green = resources[deployment["cluster"]["blue"]], resources[deployment["cluster"]["green"]]
         exchange_names(self._manager, document, deployment)
         remove_account = statements.build_account_removal(deployment)
@@ -163,11 +165,11 @@ class Switchover:
         store, member = self._manager.store, self._deployment["cluster"]
         async with store.change() as document:
             if records.get_deployments(document)[self._identifier].pop("fence", None) is not None:
-                resources = records.index_resources(document)
+                resources = records.index_clusters(document)
                 queue_statements(resources[member["blue"]], fence["undo"])
                 queue_statements(resources[member["green"]], ["START REPLICA"])
         deadline_s = time.monotonic() + _UNDO_WAIT_S
-        while records.index_resources(store.document)[member["blue"]]["operations"] and time.monotonic() < deadline_s:
+        while records.index_clusters(store.document)[member["blue"]]["operations"] and time.monotonic() < deadline_s:
             await store.wait_for_change(store.revision, _CHECK_INTERVAL_S)
 
     async def _fail(self, reason: str) -> None:

@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from typing import Any
 
 from aurora_mysql.manager.services.sns.messages import format_time
+from aurora_mysql.manager.tables.monitoring import AlarmAttributes
 
 _MAX_SUBJECT_NAME_CHARS = 40
 
 
-def build_message(alarm: Mapping[str, Any], old_state: str) -> tuple[str, str]:
+def build_message(alarm: AlarmAttributes, old_state: str) -> tuple[str, str]:
     """Return the subject and the text for an alarm that has just left `old_state`."""
     name, (region, account) = alarm["AlarmName"], alarm["AlarmArn"].split(":")[3:5]
     trigger = {
-        **{key: alarm[key] for key in ("MetricName", "Namespace", "Period", "EvaluationPeriods", "Threshold")},
+        "MetricName": alarm["MetricName"],
+        "Namespace": alarm["Namespace"],
+        "Period": alarm["Period"],
+        "EvaluationPeriods": alarm["EvaluationPeriods"],
+        "Threshold": alarm["Threshold"],
         "StatisticType": "Statistic",
         "Statistic": alarm["Statistic"].replace("SampleCount", "Sample_Count").upper(),
         "Unit": alarm.get("Unit"),
@@ -34,7 +37,10 @@ def build_message(alarm: Mapping[str, Any], old_state: str) -> tuple[str, str]:
         "StateChangeTime": f"{format_time(alarm['StateTransitionedTimestamp'])}+0000",
         "Region": region,
         "OldStateValue": old_state,
-        **{key: alarm[key] for key in ("AlarmArn", "OKActions", "AlarmActions", "InsufficientDataActions")},
+        "AlarmArn": alarm["AlarmArn"],
+        "OKActions": alarm["OKActions"],
+        "AlarmActions": alarm["AlarmActions"],
+        "InsufficientDataActions": alarm["InsufficientDataActions"],
         "Trigger": trigger,
     }
     short_name = name if len(name) <= _MAX_SUBJECT_NAME_CHARS else f"{name[: _MAX_SUBJECT_NAME_CHARS - 3]}..."

@@ -6,11 +6,10 @@ import asyncio
 import json
 import logging
 import time
-from typing import Any
+from typing import Final, Literal
 
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.cloudwatch.alarm_messages import build_message
 from aurora_mysql.manager.services.cloudwatch.definitions import SAMPLE_INTERVAL_S
 from aurora_mysql.manager.services.cloudwatch.evaluation import (
@@ -25,30 +24,43 @@ from aurora_mysql.manager.services.cloudwatch.history import Periods
 from aurora_mysql.manager.services.cloudwatch.repository import MetricRepository, is_measured
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.topic_policy import admits_source
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.monitoring import AlarmAttributes, AlarmHistoryItem, AlarmRecord
 
 log = logging.getLogger(__name__)
 
-#: By name, records with `attributes`, which uses the member names of MetricAlarm, and optionally `held_until_s` and
-#: `topics`, the actions to which the alarm's author was allowed to publish.
-ALARMS = "cloudwatch.alarms"
-_HISTORY = "cloudwatch.alarm_history"
+#: By name.
+ALARMS: Final = "cloudwatch.alarms"
+_HISTORY: Final = "cloudwatch.alarm_history"
 MAX_HISTORY_ITEMS, MAX_HISTORY_ITEMS_PER_ALARM = 500, 50
-ACTION_LISTS = {OK: "OKActions", ALARM: "AlarmActions", INSUFFICIENT_DATA: "InsufficientDataActions"}
+ACTION_LISTS: dict[str, Literal["OKActions", "AlarmActions", "InsufficientDataActions"]] = {
+    OK: "OKActions",
+    ALARM: "AlarmActions",
+    INSUFFICIENT_DATA: "InsufficientDataActions",
+}
 NOT_MEASURED = "aurora-mysql measures no metric with this namespace, name, unit and dimension names."
 
 
-def list_history(document: Document) -> list[dict[str, Any]]:
+def list_history(document: Document) -> list[AlarmHistoryItem]:
     """Return the AlarmHistoryItems of all alarms, oldest first."""
     return list(document[_HISTORY].get("items", ()))
 
 
-def add_history(document: Document, name: str, kind: str, summary: str, **data: Any) -> None:
+def add_history(document: Document, name: str, kind: str, summary: str, **data: object) -> None:
     items = list_history(document)
     own = [index for index, item in enumerate(items) if item["AlarmName"] == name]
     if len(own) >= MAX_HISTORY_ITEMS_PER_ALARM:
         del items[own[0]]
-    item = {"AlarmName": name, "AlarmType": "MetricAlarm", "Timestamp": time.time(), "HistoryItemType": kind}
-    items.append(item | {"HistorySummary": summary, "HistoryData": json.dumps({"version": "1.0", **data})})
+    items.append(
+        AlarmHistoryItem(
+            AlarmName=name,
+            AlarmType="MetricAlarm",
+            Timestamp=time.time(),
+            HistoryItemType=kind,
+            HistorySummary=summary,
+            HistoryData=json.dumps({"version": "1.0", **data}),
+        )
+    )
     document[_HISTORY]["items"] = items[-MAX_HISTORY_ITEMS:]
 
 
@@ -97,7 +109,7 @@ class AlarmEvaluator:
     def __init__(self, manager: Manager) -> None:
         self._manager = manager
         #: By name, the record and the periods of the last evaluation that changed nothing.
-        self._evaluated: dict[str, tuple[dict[str, Any], Periods]] = {}
+        self._evaluated: dict[str, tuple[AlarmRecord, Periods]] = {}
 
     async def keep_evaluating(self) -> None:
         # After a restart, the recent periods lack data until the first samples have been taken.
@@ -130,7 +142,7 @@ class AlarmEvaluator:
                         log.info("alarm %r is now in the state %s", name, verdict.state)
                         set_state(document, name, verdict)
 
-    async def _evaluate(self, alarm: dict[str, Any], periods: Periods) -> Verdict | None:
+    async def _evaluate(self, alarm: AlarmAttributes, periods: Periods) -> Verdict | None:
         summaries = await self._manager.get_component(MetricRepository).read(alarm, periods)
         starts_s = range(periods.start_s, periods.end_s, periods.period_s)
         values = [summaries[t].compute(alarm["Statistic"]) if t in summaries else None for t in starts_s]

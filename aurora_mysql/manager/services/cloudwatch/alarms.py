@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import math
 import time
-from typing import Any
 
 from aurora_mysql.manager.api.scalars import to_datetime
 from aurora_mysql.manager.core import tags
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.cloudwatch.alarm_states import (
     ACTION_LISTS,
     ALARMS,
@@ -33,6 +32,14 @@ from aurora_mysql.manager.services.cloudwatch.evaluation import (
 from aurora_mysql.manager.services.cloudwatch.parameters import check_choice, check_period, check_statistic
 from aurora_mysql.manager.services.cloudwatch.repository import is_measured
 from aurora_mysql.manager.services.sns.records import PUBLISH, TOPICS
+from aurora_mysql.manager.tables.document import Document, list_fields, select_fields
+from aurora_mysql.manager.tables.monitoring import (
+    AlarmAttributes,
+    AlarmRecord,
+    AlarmSettings,
+    AlarmState,
+    MetricSelector,
+)
 
 SERVICE = Service("cloudwatch", tasks=[lambda manager: manager.get_component(AlarmEvaluator).keep_evaluating()])
 
@@ -40,11 +47,6 @@ MAX_ALARMS, MAX_NAME_CHARS, MAX_REASON_CHARS, MAX_ALARM_CHARS = 500, 255, 1023, 
 #: A state that SetAlarmState has set is kept this long before the alarm is evaluated again.
 MANUAL_STATE_S = 10
 _REQUIRED = ("Namespace", "MetricName", "Statistic", "Period", "EvaluationPeriods", "Threshold", "ComparisonOperator")
-_SETTINGS = (
-    *_REQUIRED,
-    *ACTION_LISTS.values(),
-    *("AlarmName", "AlarmDescription", "ActionsEnabled", "Dimensions", "Unit", "DatapointsToAlarm", "TreatMissingData"),
-)
 
 
 def _find_arns(call: Call) -> list[str]:
@@ -56,14 +58,13 @@ def _find_tagged_arn(call: Call) -> list[str]:
     return [call.params["ResourceARN"]]
 
 
-def _get_record(document: Document, name: str) -> dict[str, Any]:
+def _get_record(document: Document, name: str) -> AlarmRecord:
     if name not in document[ALARMS]:
         raise ApiError("ResourceNotFound", f"The alarm {name} does not exist.")
-    record: dict[str, Any] = document[ALARMS][name]
-    return record
+    return document[ALARMS][name]
 
 
-def _list_alarms(call: Call) -> list[dict[str, Any]]:
+def _list_alarms(call: Call) -> list[AlarmAttributes]:
     return [record["attributes"] for _, record in sorted(call.manager.document[ALARMS].items())]
 
 
@@ -71,18 +72,20 @@ def _wants_metric_alarms(params: Params) -> bool:
     return "MetricAlarm" in (params.get("AlarmTypes") or ["MetricAlarm"])
 
 
-@SERVICE.action("PutMetricAlarm", " ".join((*_SETTINGS, "Tags")), _find_arns)
+@SERVICE.action("PutMetricAlarm", " ".join((*list_fields(AlarmSettings), "Tags")), _find_arns)
 async def put_metric_alarm(call: Call) -> Params:
     """Create an alarm, or replace its settings. As in AWS, an existing alarm keeps its state and its tags."""
-    settings = {"ActionsEnabled": True, "Dimensions": [], **{key: [] for key in ACTION_LISTS.values()}}
-    settings |= {key: call.params[key] for key in _SETTINGS if key in call.params}
+    settings = AlarmSettings(
+        ActionsEnabled=True, Dimensions=[], OKActions=[], AlarmActions=[], InsufficientDataActions=[]
+    )
+    settings |= select_fields(AlarmSettings, call.params)
     _check_settings(settings)
     name, (arn,), now_s = call.params["AlarmName"], _find_arns(call), time.time()
     async with call.manager.store.change() as document:
         topics = _authorize_actions(call, document, settings)
         old = document[ALARMS].get(name)
         if old is not None:
-            state = {key: value for key, value in old["attributes"].items() if key.startswith("State")}
+            state = select_fields(AlarmState, old["attributes"])
         else:
             if len(document[ALARMS]) >= MAX_ALARMS:
                 raise ApiError("LimitExceeded", f"There can be at most {MAX_ALARMS} alarms.")
@@ -92,14 +95,19 @@ async def put_metric_alarm(call: Call) -> Params:
             reason = "Unchecked: Initial alarm creation" if is_measured(settings) else NOT_MEASURED
             state = {"StateValue": INSUFFICIENT_DATA, "StateReason": reason}
             state |= {"StateUpdatedTimestamp": now_s, "StateTransitionedTimestamp": now_s}
-        identity = {"AlarmArn": arn, "AlarmConfigurationUpdatedTimestamp": now_s}
-        document[ALARMS][name] = {"attributes": settings | state | identity, "topics": topics}
+        attributes: AlarmAttributes = {
+            **settings,
+            **state,
+            "AlarmArn": arn,
+            "AlarmConfigurationUpdatedTimestamp": now_s,
+        }
+        document[ALARMS][name] = {"attributes": attributes, "topics": topics}
         verb = "create" if old is None else "update"
         add_history(document, name, "ConfigurationUpdate", f'Alarm "{name}" {verb}d', type=verb.title())
     return {}
 
 
-def _authorize_actions(call: Call, document: Document, alarm: dict[str, Any]) -> list[str]:
+def _authorize_actions(call: Call, document: Document, alarm: AlarmSettings) -> list[str]:
     """Return the actions that may publish, also to a topic that is created later. Other actions are only recorded.
 
     Raises:
@@ -111,7 +119,7 @@ def _authorize_actions(call: Call, document: Document, alarm: dict[str, Any]) ->
     return [arn for arn in actions if arn.startswith("arn:aws:sns:") and call.is_allowed(PUBLISH, arn)]
 
 
-def _check_settings(alarm: dict[str, Any]) -> None:
+def _check_settings(alarm: AlarmSettings) -> None:
     if missing := [key for key in _REQUIRED if key not in alarm]:
         raise InvalidParameter(f"An alarm needs {', '.join(missing)}.")
     if len(alarm["AlarmName"]) > MAX_NAME_CHARS or not alarm["AlarmName"].isprintable():
@@ -154,12 +162,18 @@ async def describe_alarms(call: Call) -> Params:
 
 @SERVICE.action("DescribeAlarmsForMetric", "Namespace MetricName Dimensions Statistic Period Unit")
 async def describe_alarms_for_metric(call: Call) -> Params:
-    def list_dimensions(metric: dict[str, Any]) -> list[tuple[str, str]]:
+    def list_dimensions(metric: MetricSelector) -> list[tuple[str, str]]:
         return sorted((item["Name"], item["Value"]) for item in metric.get("Dimensions", ()))
 
     wanted = {key: value for key, value in call.params.items() if key != "Dimensions"}
     alarms = [alarm for alarm in _list_alarms(call) if wanted.items() <= alarm.items()]
-    return {"MetricAlarms": [alarm for alarm in alarms if list_dimensions(alarm) == list_dimensions(call.params)]}
+    return {
+        "MetricAlarms": [
+            alarm
+            for alarm in alarms
+            if list_dimensions(alarm) == list_dimensions(select_fields(MetricSelector, call.params))
+        ]
+    }
 
 
 @SERVICE.action("DeleteAlarms", "AlarmNames", _find_arns)
@@ -187,7 +201,7 @@ async def describe_alarm_history(call: Call) -> Params:
         item
         for item in (list_history(call.manager.document) if _wants_metric_alarms(params) else ())
         if start_s <= item["Timestamp"] <= end_s
-        and all(params.get(key) in (None, item[key]) for key in ("AlarmName", "HistoryItemType"))
+        and all(params.get(key) in (None, item.get(key)) for key in ("AlarmName", "HistoryItemType"))
     ]
     key, is_descending = by_members("Timestamp", "AlarmName", "HistorySummary"), order == "TimestampDescending"
     ordered = items[::-1] if is_descending else items

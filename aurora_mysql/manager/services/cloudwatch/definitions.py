@@ -115,7 +115,10 @@ class SampleBuilder:
         counted = _choose_baseline(self._counted.get(instance), later)
         earlier = _choose_baseline(self._previous.get(instance), later)
         # An instance that is too busy to answer has the cores that it reported last.
-        if earlier is not None and (percent := compute_cpu_percent({**(counted or {}), **earlier}, later)) is not None:
+        if (
+            earlier is not None
+            and (percent := compute_cpu_percent(earlier if counted is None else counted | earlier, later)) is not None
+        ):
             yield "CPUUtilization", percent, 1
         if "values" not in later:
             return
@@ -134,12 +137,7 @@ def _choose_baseline(earlier: Measurement | None, later: Measurement) -> Measure
     if uptime_s is None or uptime_s > 2 * SAMPLE_INTERVAL_S:
         return None
     # The process did nothing for the rest of the interval.
-    return {
-        "pid": later["pid"],
-        "clock_s": later["clock_s"] - max(uptime_s, SAMPLE_INTERVAL_S),
-        "cpu_s": 0,
-        "values": {},
-    }
+    return later | {"clock_s": later["clock_s"] - max(uptime_s, SAMPLE_INTERVAL_S), "cpu_s": 0, "values": {}}
 
 
 def _derive_from_counters(

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.manager.services.cloudwatch.definitions import SAMPLE_INTERVAL_S
 from aurora_mysql.manager.services.cloudwatch.history import Periods
+from aurora_mysql.manager.tables.monitoring import AlarmSettings
 
 OK, ALARM, INSUFFICIENT_DATA = STATES = ("OK", "ALARM", "INSUFFICIENT_DATA")
 MISSING_DATA_POLICIES = ("missing", "ignore", "breaching", "notBreaching")
@@ -30,7 +30,7 @@ class Verdict:
     reason: str
 
 
-def plan_evaluation(alarm: Mapping[str, Any], now_s: float) -> Periods:
+def plan_evaluation(alarm: AlarmSettings, now_s: float) -> Periods:
     """Return the periods to evaluate. They slide with time, and end with the last complete slot."""
     period_s, count = alarm["Period"], alarm["EvaluationPeriods"]
     step_s = SAMPLE_INTERVAL_S if period_s % 60 or period_s * count <= _MAX_FINE_WINDOW_S else 60
@@ -38,7 +38,7 @@ def plan_evaluation(alarm: Mapping[str, Any], now_s: float) -> Periods:
     return Periods(end_s - (count + _SPARE_PERIODS) * period_s, end_s, period_s)
 
 
-def evaluate_alarm(alarm: Mapping[str, Any], values: Sequence[float | None]) -> Verdict | None:
+def evaluate_alarm(alarm: AlarmSettings, values: Sequence[float | None]) -> Verdict | None:
     """Return the state for the periods' `values`, oldest first, or None if the alarm keeps its current state."""
     count, policy = alarm["EvaluationPeriods"], alarm.get("TreatMissingData", "missing")
     needed = alarm.get("DatapointsToAlarm", count)

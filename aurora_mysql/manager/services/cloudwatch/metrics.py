@@ -6,18 +6,21 @@ import asyncio
 import math
 import re
 import time
-from typing import Any
 
 from aurora_mysql.manager.api.scalars import to_datetime
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.services.cloudwatch.definitions import NAMESPACE, UNITS
 from aurora_mysql.manager.services.cloudwatch.history import RETENTION_S, Periods
 from aurora_mysql.manager.services.cloudwatch.parameters import check_choice, check_period, check_statistic
 from aurora_mysql.manager.services.cloudwatch.repository import MetricRepository
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.tables.clusters import ClusterRecord
+from aurora_mysql.manager.tables.document import select_fields
+from aurora_mysql.manager.tables.monitoring import MetricSelector
 
 # Every machine keeps the history, so that it is complete whichever manager leads.
 SERVICE = Service("cloudwatch", machine_tasks=[lambda manager: manager.get_component(MetricRepository).keep_sampling()])
@@ -29,7 +32,7 @@ _LISTED_S, _RECENTLY_ACTIVE_S = 14 * 86400, 3 * 3600
 _NEWEST_FIRST = "TimestampDescending"
 
 
-async def _delete_history(manager: Manager, cluster: ClusterRef, _: hooks.Record) -> None:
+async def _delete_history(manager: Manager, cluster: ClusterRef, _: ClusterRecord) -> None:
     await asyncio.to_thread(manager.get_component(MetricRepository).get_history(cluster).delete)
 
 
@@ -68,7 +71,7 @@ async def get_metric_statistics(call: Call) -> Params:
     if count > MAX_STATISTICS_POINTS:
         message = f"The request covers {count:.0f} periods, and the limit is {MAX_STATISTICS_POINTS}."
         raise ApiError("InvalidParameterCombination", f"{message} Use a longer Period or a shorter time range.")
-    summaries = await call.manager.get_component(MetricRepository).read(params, periods)
+    summaries = await call.manager.get_component(MetricRepository).read(select_fields(MetricSelector, params), periods)
     points = [
         {"Timestamp": start_s, "Unit": UNITS[params["MetricName"]]}
         | {statistic: summary.compute(statistic) for statistic in params["Statistics"]}
@@ -95,7 +98,7 @@ async def get_metric_data(call: Call) -> Params:
             break
         stat = query["MetricStat"]
         summaries = await repository.read(
-            {**stat["Metric"], "Unit": stat.get("Unit")}, _plan_periods(params, stat["Period"])
+            select_fields(MetricSelector, stat | stat["Metric"]), _plan_periods(params, stat["Period"])
         )
         times = sorted((t for t in summaries if index > first or sign * t > after), reverse=sign < 0)
         page = times[:room]
@@ -115,7 +118,7 @@ async def get_metric_data(call: Call) -> Params:
     return {"MetricDataResults": results, "Messages": [], "NextToken": next_token}
 
 
-def _check_queries(params: Params) -> list[dict[str, Any]]:
+def _check_queries(params: Params) -> list[Params]:
     """Return the queries whose data is wanted. Raises InvalidParameter."""
     queries = params["MetricDataQueries"]
     if not 0 < len({query["Id"] for query in queries}) == len(queries) <= MAX_QUERIES:

@@ -8,7 +8,8 @@ import sqlite3
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from functools import partial
+from typing import TypeVar
 
 from aurora_mysql.cluster.process.measurement import Measurement
 from aurora_mysql.cluster.process.rpc import ControlError
@@ -28,6 +29,7 @@ from aurora_mysql.manager.services.cloudwatch.history import MetricHistory, Peri
 from aurora_mysql.manager.services.rds.classes import SERVERLESS
 from aurora_mysql.manager.services.rds.observer import Observer, index_members
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.tables.monitoring import MetricSelector
 
 log = logging.getLogger(__name__)
 
@@ -37,7 +39,7 @@ _MEASURE_TIMEOUT_S = 3.0
 _SUFFIX = ".sqlite"
 
 
-def is_measured(metric: Mapping[str, Any]) -> bool:
+def is_measured(metric: MetricSelector) -> bool:
     """Return True if `metric`, with the members Namespace, MetricName, Dimensions and Unit, can have data."""
     names = sorted(dimension["Name"] for dimension in metric.get("Dimensions", ()))
     unit = UNITS.get(metric.get("MetricName", ""))
@@ -108,11 +110,11 @@ class MetricRepository:
         found: set[tuple[str, tuple[tuple[str, str], ...]]] = set()
         for cluster in self._manager.clusters.values():
             whole = (CLUSTER, cluster.identifier)
-            for name, instance, role in await self._query(self.get_history(cluster).list_series, since_s):
+            for name, instance, role in await self._query(partial(self.get_history(cluster).list_series, since_s)):
                 found |= {(name, ((INSTANCE, instance),)), (name, (whole,)), (name, (whole, (ROLE, role)))}
         return sorted(found)
 
-    async def read(self, metric: Mapping[str, Any], periods: Periods) -> dict[int, Summary]:
+    async def read(self, metric: MetricSelector, periods: Periods) -> dict[int, Summary]:
         """Return the periods in which `metric` (see :func:`is_measured`) has samples. Raises ApiError."""
         if not is_measured(metric):
             return {}
@@ -120,11 +122,11 @@ class MetricRepository:
         # A deleted instance still has its history, so an instance is looked for in every cluster.
         clusters = [c for c in self._manager.clusters.values() if wanted.get(CLUSTER, c.identifier) == c.identifier]
         arguments = metric["MetricName"], wanted.get(INSTANCE), wanted.get(ROLE), periods
-        return await self._query(_read_all, [self.get_history(cluster) for cluster in clusters], *arguments)
+        return await self._query(partial(_read_all, [self.get_history(cluster) for cluster in clusters], *arguments))
 
-    async def _query(self, function: Callable[..., T], *arguments: Any) -> T:
+    async def _query(self, function: Callable[[], T]) -> T:
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._query_thread, function, *arguments)
+            return await asyncio.get_running_loop().run_in_executor(self._query_thread, function)
         except (sqlite3.Error, OSError) as error:
             raise ApiError("ServiceUnavailable", f"The metric history can't be read: {error}", status=503) from None
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from functools import partial
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.large_values import convert_value
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.data_api import values
 from aurora_mysql.manager.services.data_api.placeholders import bind_parameters, restore_placeholders
 from aurora_mysql.manager.services.data_api.sessions import Login, Sessions, convert_database_error

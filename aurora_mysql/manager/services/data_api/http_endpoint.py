@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from aurora_mysql.manager.core.clusters import CLUSTERS
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds.attributes import check_http_endpoint
 from aurora_mysql.manager.services.rds.names import find_resources, resolve_name
 

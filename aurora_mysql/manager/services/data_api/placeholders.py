@@ -6,8 +6,8 @@ import re
 from itertools import pairwise
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.data_api.values import Parameter, encode_parameter
 from aurora_mysql.sql.parse.tokens.lexer import NEAR_CHARACTERS, syntax_error, tokenize
 

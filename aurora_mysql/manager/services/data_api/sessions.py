@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
@@ -199,7 +200,7 @@ async def _connect(login: Login, *, autocommit: bool) -> SqlClient:
     try:
         # This request resumes a paused cluster, and is answered when that has finished.
         timeout_s = _RESUME_TIMEOUT_S if _may_be_paused(login.cluster) else _LOGIN_TIMEOUT_S
-        routes = await login.cluster.call("supervisor", "routes", timeout_s=timeout_s, pid=0, applied=None)
+        routes = await login.cluster.call("supervisor", SupervisorRpc.routes(pid=0, applied=None), timeout_s=timeout_s)
         async with asyncio.timeout(_LOGIN_TIMEOUT_S):
             client = await _log_in(login, None if routes is None else Routes.from_json(routes).writer)
             try:

@@ -10,9 +10,9 @@ import hashlib
 import json
 import ssl
 import struct
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any
 
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
@@ -82,7 +82,9 @@ class SqlClient:
         self.is_idle = False
 
     @classmethod
-    async def connect(cls, port: int, header: dict[str, Any], user: str, password: str, database: str) -> SqlClient:
+    async def connect(
+        cls, port: int, header: Mapping[str, object], user: str, password: str, database: str
+    ) -> SqlClient:
         """Send the header line of a proxied client, and log in."""
         client = cls(*await asyncio.open_connection("127.0.0.1", port))
         try:

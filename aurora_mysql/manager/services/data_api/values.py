@@ -8,13 +8,12 @@ import math
 import re
 import struct
 from dataclasses import dataclass
-from typing import Any
 
 from pymysql.constants import FIELD_TYPE as TYPE
 from pymysql.constants import FLAG
 
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.session.mysql.protocol.wire import Reader, lenenc_bytes
 
 #: A value in a row. Integers and floating-point numbers are converted, and all else is as in the text protocol.
@@ -213,7 +212,7 @@ def format_records(columns: list[Column], records: list[list[Params]]) -> str:
     return json.dumps(rows, ensure_ascii=False, separators=(",", ":"))
 
 
-def _get_json_value(field: Params) -> Any:
+def _get_json_value(field: Params) -> object:
     [(kind, value)] = field.items()
     return None if kind == "isNull" else base64.b64encode(value).decode() if kind == "blobValue" else value
 

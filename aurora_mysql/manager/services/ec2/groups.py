@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Final
 
-from aurora_mysql.cluster.state.managed_settings import Settings
-from aurora_mysql.cluster.state.security_groups import API_RULES
+from aurora_mysql.cluster.state.security_groups import API_RULES, RuleSettings
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import list_tags, remove_tags
 from aurora_mysql.manager.services.ec2.resources import (
     LISTING,
@@ -24,32 +23,37 @@ from aurora_mysql.manager.services.ec2.resources import (
 )
 from aurora_mysql.manager.services.ec2.rules import ALL, join_permissions, list_inbound_rules, parse_rule
 from aurora_mysql.manager.services.ec2.vpc import get_vpc_id, require_vpc
+from aurora_mysql.manager.tables.clusters import ClusterAttributes
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.network import SecurityGroup, SecurityGroupRule
 from aurora_mysql.network.firewall import Rule
 
 SERVICE = Service("ec2")
 
 MAX_GROUPS, MAX_TEXT_CHARS = 500, 255
 _DEFAULT_NAME = "default"
-#: By id, each group's `GroupId`, `GroupName`, `Description` and `rules`, and its `VpcId` if the request named one.
-_TABLE = "ec2.security_groups"
+#: By id. The default group is stored only after a change.
+_TABLE: Final = "ec2.security_groups"
 #: Other services add functions here, which return the rules that a cluster needs in addition to those of its groups.
 EXTRA_RULES: list[Callable[[Document, ClusterRef], list[Rule]]] = []
 
 
-def list_groups(document: Document) -> dict[str, Params]:
+def list_groups(document: Document) -> dict[str, SecurityGroup]:
     """Return the groups by id. The default group is stored only once it has been changed."""
     group_id = derive_id(document, "sg")
     inbound = _build_open_rule(derive_id(document, "sgr", "in"), is_egress=False, ReferencedGroupId=group_id)
     outbound = _build_open_rule(derive_id(document, "sgr", "out"), is_egress=True, CidrIpv4="0.0.0.0/0")
-    default = {"GroupId": group_id, "GroupName": _DEFAULT_NAME, "Description": "default VPC security group"}
-    return {group_id: {**default, "rules": [inbound, outbound]}, **document[_TABLE]}
+    default = SecurityGroup(
+        GroupId=group_id, GroupName=_DEFAULT_NAME, Description="default VPC security group", rules=[inbound, outbound]
+    )
+    return {group_id: default, **document[_TABLE]}
 
 
-def _build_open_rule(rule_id: str, *, is_egress: bool, **source: str) -> Params:
+def _build_open_rule(rule_id: str, *, is_egress: bool, **source: str) -> SecurityGroupRule:
     return {**parse_rule({"IpProtocol": ALL, **source}), "SecurityGroupRuleId": rule_id, "IsEgress": is_egress}
 
 
-def try_find_group(document: Document, params: Params) -> Params | None:
+def try_find_group(document: Document, params: Params) -> SecurityGroup | None:
     """Return the group that `GroupId`, or else `GroupName`, names."""
     groups = list_groups(document)
     if params.get("GroupId"):
@@ -58,7 +62,7 @@ def try_find_group(document: Document, params: Params) -> Params | None:
     return next((group for group in groups.values() if group["GroupName"].lower() == name), None)
 
 
-def find_group(document: Document, params: Params) -> Params:
+def find_group(document: Document, params: Params) -> SecurityGroup:
     """Return the group that `GroupId`, or else `GroupName`, names. Raises ApiError."""
     if not (name := params.get("GroupId") or params.get("GroupName")):
         raise ApiError("MissingParameter", "The request needs GroupId or GroupName.")
@@ -67,14 +71,14 @@ def find_group(document: Document, params: Params) -> Params:
     return group
 
 
-def edit_group(document: Document, params: Params) -> Params:
+def edit_group(document: Document, params: Params) -> SecurityGroup:
     """Return the named group as a part of `document`, which must be that of a `store.change()`."""
     group = find_group(document, params)
     document[_TABLE][group["GroupId"]] = group
     return group
 
 
-def add_group(document: Document, name: str, description: str, inbound: Iterable[Params]) -> str:
+def add_group(document: Document, name: str, description: str, inbound: Iterable[SecurityGroupRule]) -> str:
     """Add a group inside a `store.change()`, and return its id."""
     group_id = generate_id("sg")
     rules = [_build_open_rule(generate_id("sgr"), is_egress=True, CidrIpv4="0.0.0.0/0"), *inbound]
@@ -87,11 +91,11 @@ def find_group_resource(call: Call) -> list[str]:
     return [call.manager.format_arn("ec2", f"security-group/{group.get('GroupId', '*')}")]
 
 
-def list_attached_ids(cluster_attributes: Mapping[str, Any]) -> list[str]:
+def list_attached_ids(cluster_attributes: ClusterAttributes) -> list[str]:
     return [item["VpcSecurityGroupId"] for item in cluster_attributes.get("VpcSecurityGroups", ())]
 
 
-def _derive_rules(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_rules(manager: Manager, cluster: ClusterRef) -> RuleSettings | None:
     if not (attached := list_attached_ids(cluster.attributes)):
         return None
     groups = (group for group_id, group in list_groups(manager.document).items() if group_id in attached)
@@ -100,7 +104,7 @@ def _derive_rules(manager: Manager, cluster: ClusterRef) -> Settings:
     return {"rules": sorted(rules)}
 
 
-SERVICE.settings[API_RULES] = _derive_rules
+SERVICE.add_settings(API_RULES, _derive_rules)
 
 
 def _find_creation_resources(call: Call) -> list[str]:
@@ -158,7 +162,7 @@ def _list_users(document: Document, group_id: str) -> list[str]:
     return [*(f"cluster {name}" for name in clusters), *groups]
 
 
-def _read_permissions(member: str, key: str = "") -> Callable[[Params], Iterable[Any]]:
+def _read_permissions(member: str, key: str = "") -> Callable[[Params], Iterable[object]]:
     """Return a filter's reader for a member of a group's IpPermissions, or for `key` in the items of that member."""
     if key:
         return lambda group: (item[key] for permission in group["IpPermissions"] for item in permission[member])
@@ -186,7 +190,9 @@ async def describe_security_groups(call: Call) -> Params:
     named = [find_group(manager.document, {"GroupName": name}) for name in set(call.params.get("GroupNames", ()))]
     groups = [
         {
-            **{member: group[member] for member in ("GroupId", "GroupName", "Description")},
+            "GroupId": group["GroupId"],
+            "GroupName": group["GroupName"],
+            "Description": group["Description"],
             "SecurityGroupArn": format_arn(manager, group["GroupId"]),
             "VpcId": group.get("VpcId") or get_vpc_id(manager),
             "OwnerId": manager.account,

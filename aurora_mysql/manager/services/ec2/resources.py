@@ -7,20 +7,20 @@ import secrets
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import Any
 
-from aurora_mysql.manager.core.context import Call, Manager, Params
+from aurora_mysql.manager.core.context import Call, Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import SortKey, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags
+from aurora_mysql.manager.tables.document import Document
 
 #: The parameters that every paged Describe action accepts.
 LISTING = "Filters MaxResults NextToken"
 MAX_FILTER_VALUES, MAX_FILTER_CHARS = 200, 256
 _ID_CHARS = 17
 #: By filter name, the member that the filter compares, or a function that returns the values to compare.
-Filters = Mapping[str, str | Callable[[Params], Iterable[Any]]]
+Filters = Mapping[str, str | Callable[[Params], Iterable[object]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +111,7 @@ def apply_filters(params: Params, items: list[Params], filters: Filters) -> list
     return items
 
 
-def _find_reader(name: str, filters: Filters) -> Callable[[Params], Iterable[Any]]:
+def _find_reader(name: str, filters: Filters) -> Callable[[Params], Iterable[object]]:
     if name.startswith("tag:"):
         return lambda item: (tag["Value"] for tag in item.get("Tags", ()) if tag["Key"] == name.removeprefix("tag:"))
     if name == "tag-key":

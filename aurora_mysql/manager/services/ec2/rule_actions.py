@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import list_tags, remove_tags
 from aurora_mysql.manager.services.ec2.groups import edit_group, find_group, find_group_resource, list_groups
 from aurora_mysql.manager.services.ec2.resources import (
@@ -18,15 +19,17 @@ from aurora_mysql.manager.services.ec2.resources import (
     generate_id,
 )
 from aurora_mysql.manager.services.ec2.rules import get_content, parse_description, parse_rule, split_permissions
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.network import SecurityGroup, SecurityGroupRule
 
 SERVICE = Service("ec2")
 
 #: For each direction.
 MAX_RULES_PER_GROUP = 60
-_ID = "SecurityGroupRuleId"
+_ID: Final = "SecurityGroupRuleId"
 
 
-def _read_rules(document: Document, params: Params) -> list[Params]:
+def _read_rules(document: Document, params: Params) -> list[SecurityGroupRule]:
     """Return the rules that a request gives by content, in `IpPermissions` or in the older top-level parameters."""
     permissions = params.get("IpPermissions", [])
     if params.get("CidrIp"):
@@ -39,7 +42,8 @@ def _read_rules(document: Document, params: Params) -> list[Params]:
         {
             **one,
             "UserIdGroupPairs": [
-                find_group(document, pair) | {"Description": pair.get("Description")} for pair in pairs
+                {"GroupId": find_group(document, pair)["GroupId"], "Description": pair.get("Description")}
+                for pair in pairs
             ],
         }
         if (pairs := one.get("UserIdGroupPairs"))
@@ -49,21 +53,21 @@ def _read_rules(document: Document, params: Params) -> list[Params]:
     return list(split_permissions(resolved))
 
 
-def _find_by_id(group: Params, rule_id: str, is_egress: bool | None = None) -> Params:
+def _find_by_id(group: SecurityGroup, rule_id: str, is_egress: bool | None = None) -> SecurityGroupRule:
     for rule in group["rules"]:
         if rule[_ID] == rule_id and is_egress in (None, rule["IsEgress"]):
-            return dict(rule)
+            return rule.copy()
     raise build_not_found("sgr", rule_id)
 
 
-def _find_by_content(group: Params, wanted: Params, is_egress: bool) -> Params:
+def _find_by_content(group: SecurityGroup, wanted: SecurityGroupRule, is_egress: bool) -> SecurityGroupRule:
     for rule in group["rules"]:
         if rule["IsEgress"] == is_egress and get_content(rule) == get_content(wanted):
-            return dict(rule)
+            return rule.copy()
     raise ApiError("InvalidPermission.NotFound", "The specified rule does not exist in this security group.")
 
 
-def _store_rules(group: Params, rules: list[Params]) -> None:
+def _store_rules(group: SecurityGroup, rules: list[SecurityGroupRule]) -> None:
     """Add rules to a group, or replace those with the same ids. Raises ApiError."""
     group["rules"] = list({rule[_ID]: rule for rule in (*group["rules"], *rules)}.values())
     for is_egress in (False, True):
@@ -75,7 +79,7 @@ def _store_rules(group: Params, rules: list[Params]) -> None:
             raise ApiError("RulesPerSecurityGroupLimitExceeded", message)
 
 
-def _describe_rule(manager: Manager, group: Params, rule: Params) -> Params:
+def _describe_rule(manager: Manager, group: SecurityGroup, rule: SecurityGroupRule) -> Params:
     arn = format_arn(manager, rule[_ID])
     view = {**rule, "GroupId": group["GroupId"], "GroupOwnerId": manager.account, "SecurityGroupRuleArn": arn}
     if referenced := view.pop("ReferencedGroupId", None):
@@ -86,9 +90,7 @@ def _describe_rule(manager: Manager, group: Params, rule: Params) -> Params:
 async def authorize(call: Call, *, is_egress: bool) -> Params:
     async with call.manager.store.change() as document:
         group = edit_group(document, call.params)
-        rules = [
-            {**rule, _ID: generate_id("sgr"), "IsEgress": is_egress} for rule in _read_rules(document, call.params)
-        ]
+        rules = [rule | {_ID: generate_id("sgr"), "IsEgress": is_egress} for rule in _read_rules(document, call.params)]
         _store_rules(group, rules)
         for rule in rules:
             add_initial_tags(call, document, rule[_ID])
@@ -149,7 +151,7 @@ async def modify_security_group_rules(call: Call) -> Params:
             old, new = _find_by_id(group, update[_ID]), parse_rule(update.get("SecurityGroupRule", {}))
             if "ReferencedGroupId" in new:
                 find_group(document, {"GroupId": new["ReferencedGroupId"]})
-            rules.append({**new, _ID: old[_ID], "IsEgress": old["IsEgress"]})
+            rules.append(new | {_ID: old[_ID], "IsEgress": old["IsEgress"]})
         _store_rules(group, rules)
     return {"Return": True}
 

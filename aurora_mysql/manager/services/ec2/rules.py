@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable, Iterator
-from typing import Any
 
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
+from aurora_mysql.manager.tables.document import select_fields
+from aurora_mysql.manager.tables.network import SecurityGroupRule
 from aurora_mysql.network.firewall import MAX_PORT, Rule
 
 ALL = "-1"
@@ -26,7 +27,7 @@ _SOURCES = {
 }
 
 
-def parse_rule(request: Params) -> Params:
+def parse_rule(request: Params) -> SecurityGroupRule:
     """Return the canonical form of a SecurityGroupRuleRequest. Raises ApiError."""
     sources = [member for member in _SOURCES if request.get(member)]
     if len(sources) != 1:
@@ -39,7 +40,8 @@ def parse_rule(request: Params) -> Params:
     protocol = _parse_protocol(request.get("IpProtocol", ""))
     first, last = _parse_ports(protocol, request.get("FromPort"), request.get("ToPort"))
     description = parse_description(request.get("Description"))
-    return {"IpProtocol": protocol, "FromPort": first, "ToPort": last, member: source, "Description": description}
+    rule = SecurityGroupRule(IpProtocol=protocol, FromPort=first, ToPort=last, Description=description)
+    return rule | select_fields(SecurityGroupRule, {member: source})
 
 
 def parse_description(text: str | None) -> str | None:
@@ -78,7 +80,7 @@ def _parse_ports(protocol: str, first: int | None, last: int | None) -> tuple[in
     return icmp_type, icmp_code
 
 
-def split_permissions(permissions: Iterable[Params]) -> Iterator[Params]:
+def split_permissions(permissions: Iterable[Params]) -> Iterator[SecurityGroupRule]:
     """Yield a rule for each source of the IpPermissions. Raises ApiError."""
     for permission in permissions:
         common = {member: permission[member] for member in ("IpProtocol", "FromPort", "ToPort") if member in permission}
@@ -90,9 +92,9 @@ def split_permissions(permissions: Iterable[Params]) -> Iterator[Params]:
         yield from (parse_rule(common | source) for source in sources or [{}])
 
 
-def join_permissions(rules: Iterable[Params], account: str) -> list[Params]:
+def join_permissions(rules: Iterable[SecurityGroupRule], account: str) -> list[Params]:
     """Return the IpPermissions that describe `rules`."""
-    permissions: dict[tuple[Any, ...], Params] = {}
+    permissions: dict[tuple[object, ...], Params] = {}
     for rule in rules:
         ports = {} if rule["IpProtocol"] == ALL else {"FromPort": rule["FromPort"], "ToPort": rule["ToPort"]}
         empty = {"IpProtocol": rule["IpProtocol"], **ports, **{name: [] for name, _ in _SOURCES.values()}}
@@ -100,16 +102,16 @@ def join_permissions(rules: Iterable[Params], account: str) -> list[Params]:
         for member, (name, key) in _SOURCES.items():
             if member in rule:
                 owner = {"UserId": account} if member == "ReferencedGroupId" else {}
-                permission[name].append({key: rule[member], "Description": rule["Description"], **owner})
+                permission[name].append({key: rule.get(member), "Description": rule["Description"], **owner})
     return list(permissions.values())
 
 
-def get_content(rule: Params) -> tuple[Any, ...]:
+def get_content(rule: SecurityGroupRule) -> tuple[object, ...]:
     """Return the values in which no two rules of one group and direction may agree."""
     return tuple(rule.get(member) for member in ("IpProtocol", "FromPort", "ToPort", *_SOURCES))
 
 
-def list_inbound_rules(rules: Iterable[Params]) -> Iterator[Rule]:
+def list_inbound_rules(rules: Iterable[SecurityGroupRule]) -> Iterator[Rule]:
     """Yield the rules that can allow a MySQL client. No client belongs to a group, so a reference allows nobody."""
     for rule in rules:
         network = rule.get("CidrIpv4") or rule.get("CidrIpv6")

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.ec2.groups import list_groups
 from aurora_mysql.manager.services.ec2.resources import KINDS, LISTING, format_arn, get_kind, select_page
 from aurora_mysql.manager.services.ec2.vpc import list_resource_ids
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("ec2")
 

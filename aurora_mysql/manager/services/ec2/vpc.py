@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import ipaddress
 
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.ec2.resources import (
     LISTING,
     Filters,

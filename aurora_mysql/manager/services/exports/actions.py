@@ -8,10 +8,10 @@ import re
 import time
 import uuid
 
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import records as snapshots
 from aurora_mysql.manager.services.backups.records import EXPORT_TASKS
 from aurora_mysql.manager.services.backups.stored_snapshots import StoredSnapshots
@@ -19,9 +19,11 @@ from aurora_mysql.manager.services.exports import records
 from aurora_mysql.manager.services.exports.records import NAME, find_task
 from aurora_mysql.manager.services.exports.runner import ExportRunner
 from aurora_mysql.manager.services.exports.targets import authorize_target, choose_kms_key, probe_bucket
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.names import check_identifier
 from aurora_mysql.manager.services.rds.records import find_cluster
+from aurora_mysql.manager.tables.backups import ExportAttributes, ExportRecord
+from aurora_mysql.manager.tables.clusters import Source
+from aurora_mysql.manager.tables.document import Document
 
 MAX_UNFINISHED_TASKS = 20
 _MAX_NAME_CHARS, _MAX_EXPORT_ONLY_BYTES = 60, 8192
@@ -53,8 +55,10 @@ async def start_task(call: Call) -> Params:
     check_identifier(name, NAME, _MAX_NAME_CHARS)
     if (match := _SOURCE_ARN.fullmatch(arn)) is None:
         raise InvalidParameter("SourceArn must be the ARN of a cluster or of a cluster snapshot.")
-    attributes = {
-        **{member: params[member] for member in (NAME, "IamRoleArn", "KmsKeyId")},
+    attributes: ExportAttributes = {
+        NAME: name,
+        "IamRoleArn": params["IamRoleArn"],
+        "KmsKeyId": params["KmsKeyId"],
         **_check_export_only(params),
         "SourceArn": arn,
         "S3Bucket": params["S3BucketName"],
@@ -71,14 +75,19 @@ async def start_task(call: Call) -> Params:
     await probe_bucket(await authorize_target(manager, attributes, kms_key))
     async with manager.store.change() as document:
         _check_room(document, name, arn)
-        record = _describe_source(manager, document, match[1], arn)
-        record["attributes"] |= attributes
-        record |= {"id": str(uuid.uuid4()), "attempts": 0, "kms_key": kms_key}
-        document[EXPORT_TASKS][name.lower()] = record
+        described, source, event_source = _describe_source(manager, document, match[1], arn)
+        record = document[EXPORT_TASKS][name.lower()] = ExportRecord(
+            id=str(uuid.uuid4()),
+            attributes=described | attributes,
+            attempts=0,
+            kms_key=kms_key,
+            event_source=event_source,
+            source=source,
+        )
     return _describe(manager, record)
 
 
-def _check_export_only(params: Params) -> Params:
+def _check_export_only(params: Params) -> ExportAttributes:
     entries = params.get("ExportOnly", [])
     if len(json.dumps(entries)) > _MAX_EXPORT_ONLY_BYTES:
         raise ApiError("InvalidExportOnly", f"ExportOnly has at most {_MAX_EXPORT_ONLY_BYTES} bytes.")
@@ -97,7 +106,9 @@ def _check_room(document: Document, name: str, arn: str) -> None:
         raise ApiError("ExportTaskLimitReachedFault", f"{MAX_UNFINISHED_TASKS} export tasks are already unfinished.")
 
 
-def _describe_source(manager: Manager, document: Document, kind: str, arn: str) -> Record:
+def _describe_source(
+    manager: Manager, document: Document, kind: str, arn: str
+) -> tuple[ExportAttributes, Source, list[str]]:
     """Return the part of a new task's record that describes its source. Raises ApiError unless that can be read."""
     if kind == "snapshot":
         raise ApiError("DBSnapshotNotFound", f"DBSnapshot {arn[:200]} not found.", status=404)
@@ -108,20 +119,20 @@ def _describe_source(manager: Manager, document: Document, kind: str, arn: str) 
         except ApiError as error:
             raise ApiError(_INVALID_SOURCE, error.message) from None
         name, now_us = cluster["attributes"]["DBClusterIdentifier"], time.time_ns() // 1000
-        return {
-            "attributes": {"SourceType": "CLUSTER", "SnapshotTime": now_us / 1e6},
-            "source": {"cluster": name, "until_us": now_us},
-            "event_source": ["db-cluster", name],
-        }
+        return (
+            {"SourceType": "CLUSTER", "SnapshotTime": now_us / 1e6},
+            {"cluster": name, "until_us": now_us},
+            ["db-cluster", name],
+        )
     snapshot = snapshots.find_snapshot(manager, document, arn)
     described = snapshot["attributes"]
     if described["Status"] != "available":
         raise ApiError(_INVALID_SOURCE, f"The snapshot is {described['Status']}, but must be available.")
-    return {
-        "attributes": {"SourceType": "SNAPSHOT", "SnapshotTime": described["SnapshotCreateTime"]},
-        "source": snapshots.describe_source(snapshot),
-        "event_source": [snapshots.EVENT_SOURCE, described[snapshots.NAME]],
-    }
+    return (
+        {"SourceType": "SNAPSHOT", "SnapshotTime": described["SnapshotCreateTime"]},
+        snapshots.describe_source(snapshot),
+        [snapshots.EVENT_SOURCE, described[snapshots.NAME]],
+    )
 
 
 @SERVICE.action("DescribeExportTasks", f"{NAME} SourceArn SourceType Filters MaxRecords Marker")
@@ -137,7 +148,7 @@ async def describe_tasks(call: Call) -> Params:
     found = [find_task(document, params[NAME])] if params.get(NAME) else list(document[EXPORT_TASKS].values())
     for member, values in wanted:
         accepted = set(map(str.lower, values))
-        found = [record for record in found if record["attributes"][member].lower() in accepted]
+        found = [record for record in found if str(record["attributes"].get(member)).lower() in accepted]
     return paginate(params, "ExportTasks", [_describe(call.manager, record) for record in found], by_members(NAME))
 
 
@@ -155,8 +166,8 @@ async def cancel_task(call: Call) -> Params:
     return _describe(call.manager, record)
 
 
-def _describe(manager: Manager, record: Record) -> Params:
-    attributes: Params = record["attributes"]
+def _describe(manager: Manager, record: ExportRecord) -> Params:
+    attributes = record["attributes"]
     if attributes["Status"] != records.IN_PROGRESS:
         return dict(attributes)
-    return attributes | manager.get_component(ExportRunner).describe_progress(attributes[NAME])
+    return {**attributes, **manager.get_component(ExportRunner).describe_progress(attributes[NAME])}

@@ -13,15 +13,17 @@ from aurora_mysql.backup.parquet.job import Job, Report, Source
 from aurora_mysql.backup.parquet.launcher import remove_work_dir, run_export
 from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
+from aurora_mysql.cluster.state.snapshots import ExportedSnapshot, SourceCluster, SourceSnapshot
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.services.backups.files import ExportedSnapshot, SourceCluster, SourceSnapshot
 from aurora_mysql.manager.services.backups.sources import CopyThreads, open_cluster, open_snapshot
 from aurora_mysql.manager.services.exports import records
 from aurora_mysql.manager.services.exports.records import NAME, find_task
 from aurora_mysql.manager.services.exports.targets import authorize_target
+from aurora_mysql.manager.tables.backups import ExportAttributes
+from aurora_mysql.manager.tables.clusters import Source as StoredSource
 
 log = logging.getLogger(__name__)
 
@@ -41,7 +43,7 @@ class ExportRunner:
         #: By the task's identifier.
         self._reports: dict[str, Report] = {}
 
-    def describe_progress(self, name: str) -> Params:
+    def describe_progress(self, name: str) -> ExportAttributes:
         return _describe_report(self._reports[name]) if name in self._reports else {}
 
     def remove_leftovers(self) -> None:
@@ -108,7 +110,7 @@ class ExportRunner:
         job = Job(source, target, str(work_dir), record["id"], record["attempts"], only)
         return await run_export(job, root, partial(self._note_progress, name))
 
-    async def _open_source(self, source: Params) -> tuple[Source, RootKey | None]:
+    async def _open_source(self, source: StoredSource) -> tuple[Source, RootKey | None]:
         threads = self._manager.get_component(CopyThreads)
         if "snapshot" in source:
             snapshot = await open_snapshot(self._manager, source["snapshot"])
@@ -143,12 +145,17 @@ def _is_brief(error: Exception) -> bool:
     return isinstance(error, NoResponseError) or (isinstance(error, ApiError) and error.status >= 500)
 
 
-def _describe_report(report: Report) -> Params:
-    members = {"PercentProgress": report.percent, "TotalExtractedDataInGB": math.ceil(report.data_bytes / (1 << 30))}
-    return members | ({"WarningMessage": report.warning} if report.warning else {})
+def _describe_report(report: Report) -> ExportAttributes:
+    members: ExportAttributes = {
+        "PercentProgress": report.percent,
+        "TotalExtractedDataInGB": math.ceil(report.data_bytes / (1 << 30)),
+    }
+    if report.warning:
+        members["WarningMessage"] = report.warning
+    return members
 
 
-def _unlock_cluster(cluster: SourceCluster, until_us: int) -> tuple[Source, RootKey | None]:
+def _unlock_cluster(cluster: SourceCluster, until_us: int | None) -> tuple[Source, RootKey | None]:
     directory, state = cluster.directory, cluster.directory.load()
     source = Source(str(directory.root), state.cluster_id, state.medium, vdl=cluster.vdl, until_us=until_us)
     return source, unlock_cluster(directory, state, key=cluster.moved_key)

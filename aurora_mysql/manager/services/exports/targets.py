@@ -9,12 +9,14 @@ from aurora_mysql.backup.parquet.job import Target
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.services.backups.buckets import RETIRED_BUCKETS
 from aurora_mysql.manager.services.exports.records import NAME
 from aurora_mysql.manager.services.rds.keys import resolve_key
 from aurora_mysql.manager.services.rds.roles import RDS, find_problem, find_role
+from aurora_mysql.manager.tables.backups import ExportAttributes, RetiredBucket
+from aurora_mysql.manager.tables.clusters import ClusterRecord
 from aurora_mysql.storage.buckets.access import ObjectName, is_in_bucket, try_parse_uri
 from aurora_mysql.storage.buckets.client import Bucket
 
@@ -38,7 +40,7 @@ def choose_kms_key(manager: Manager, key_id: str) -> str:
     return resolve_key(manager, key_id).removeprefix("kms:")
 
 
-async def authorize_target(manager: Manager, attributes: Params, kms_key: str) -> Target:
+async def authorize_target(manager: Manager, attributes: ExportAttributes, kms_key: str) -> Target:
     """Return a task's folder if its role can be assumed, and `[s3] locations` has the folder."""
     document, role_arn = manager.document, attributes["IamRoleArn"]
     if find_role(document, role_arn) is None:
@@ -66,7 +68,7 @@ async def probe_bucket(target: Target) -> None:
         raise ApiError(_INVALID_BUCKET, f"The bucket {target.bucket} can't be used: {reason}") from None
 
 
-def _parse_folder(attributes: Params) -> ObjectName:
+def _parse_folder(attributes: ExportAttributes) -> ObjectName:
     bucket, prefix = attributes["S3Bucket"], attributes["S3Prefix"].removesuffix("/")
     if try_parse_uri(f"s3://{bucket}") != ObjectName(bucket, ""):
         raise ApiError(_INVALID_BUCKET, "S3BucketName is not a valid name of a bucket.")
@@ -81,7 +83,10 @@ def _parse_folder(attributes: Params) -> ObjectName:
 
 async def _list_backup_urls(manager: Manager) -> list[str]:
     """Return the backups' locations, including those to which `bucket move` has moved a cluster."""
-    records = (*manager.document[CLUSTERS].values(), *manager.document[RETIRED_BUCKETS].values())
+    records: list[ClusterRecord | RetiredBucket] = [
+        *manager.document[CLUSTERS].values(),
+        *manager.document[RETIRED_BUCKETS].values(),
+    ]
     urls = [manager.config.chunk_store_url, manager.config.cluster_backups]
     urls += [record["bucket"]["url"] for record in records if "bucket" in record]
     directories = [manager.directory.home, *(cluster.directory for cluster in manager.clusters.values())]

@@ -9,18 +9,18 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from aurora_mysql.iam.document import Entity, EntityTable, ManagedPolicy
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
 from aurora_mysql.iam.policies import PolicyError, validate_policy
 from aurora_mysql.iam.stored_policies import check_size, unwrap_policy, wrap_policy
 from aurora_mysql.iam.trust import revoke_principal
-from aurora_mysql.manager.core.context import Call, Params
+from aurora_mysql.manager.core.context import Call
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
-
-Record = dict[str, Any]
+from aurora_mysql.manager.tables.document import Document
 
 #: The limit for each of users, groups, roles and managed policies.
 MAX_ENTITIES = 1000
@@ -34,13 +34,12 @@ class Kind:
     """Users, groups or roles. `title` is the word in the names of actions and parameters. Names ignore case."""
 
     title: str
-    table: str
+    table: EntityTable
     id_prefix: str
     max_name_chars: int = 64
 
-    def get_table(self, document: Document) -> dict[str, Record]:
-        table: dict[str, Record] = document["iam"].get(self.table, {})
-        return table
+    def get_table(self, document: Document) -> dict[str, Entity]:
+        return document["iam"].get(self.table, {})
 
     def get_name(self, call: Call) -> str:
         """Return the name in the request. Some actions on users default to the caller."""
@@ -54,7 +53,7 @@ class Kind:
         """Return the name as it is stored, or None if nothing has it."""
         return find_name(self.get_table(document), name)
 
-    def find(self, call: Call, document: Document) -> tuple[str, Record]:
+    def find(self, call: Call, document: Document) -> tuple[str, Entity]:
         """Return the stored name and the record that the request names. Raises ApiError."""
         requested = self.get_name(call)
         if (name := self.try_resolve(document, requested)) is None:
@@ -78,7 +77,7 @@ class Kind:
         if self.try_resolve(document, name) is not None:
             raise ApiError("EntityAlreadyExists", f"{self.title} with name {name} already exists.")
 
-    def add(self, call: Call, document: Document) -> tuple[str, Record]:
+    def add(self, call: Call, document: Document) -> tuple[str, Entity]:
         """Store a new user, group or role with its tags, and return its name and record. Raises ApiError."""
         name, path = check_name(self.get_name(call), self.max_name_chars), check_path(call.params.get("Path", "/"))
         self.check_unused(document, name)
@@ -95,7 +94,7 @@ class Kind:
         add_initial_tags(call, document, self.title, table[name]["arn"])
         return name, table[name]
 
-    def rename(self, call: Call, document: Document) -> tuple[str, Record]:
+    def rename(self, call: Call, document: Document) -> tuple[str, Entity]:
         """Give a user or group the request's new name and path, and return its new name and record. Raises ApiError."""
         name, record = self.find(call, document)
         new_name = check_name(call.params.get(f"New{self.title}Name", name), self.max_name_chars)
@@ -145,20 +144,20 @@ def find_name(names: Iterable[str], name: str) -> str | None:
     return next((stored for stored in names if stored.lower() == wanted), None)
 
 
-def list_own_policies(document: Document) -> dict[str, Record]:
+def list_own_policies(document: Document) -> dict[str, ManagedPolicy]:
     """Return the account's managed policies by ARN. The table also has copies of AWS's, for older releases."""
     return {arn: policy for arn, policy in document["iam"]["policies"].items() if arn not in AWS_POLICIES}
 
 
-def find_policy(document: Document, arn: str) -> Record:
+def find_policy(document: Document, arn: str) -> ManagedPolicy:
     """Return one of the account's or of AWS's managed policies. Raises ApiError."""
-    policy: Record | None = AWS_POLICIES.get(arn) or document["iam"]["policies"].get(arn)
+    policy = AWS_POLICIES.get(arn) or document["iam"]["policies"].get(arn)
     if policy is None:
         raise no_such_entity(f"Policy {arn}")
     return policy
 
 
-def find_own_policy(document: Document, arn: str) -> Record:
+def find_own_policy(document: Document, arn: str) -> ManagedPolicy:
     """Return a managed policy that may be changed. Raises ApiError."""
     if arn in AWS_POLICIES:
         raise ApiError("AccessDenied", f"{arn} is built in and can't be changed.", status=403)
@@ -175,8 +174,8 @@ def add_initial_tags(call: Call, document: Document, title: str, arn: str) -> No
         add_tags(document, arn, tags)
 
 
-def has_path_prefix(call: Call, record: Record) -> bool:
-    return bool(record["path"].startswith(call.params.get("PathPrefix", "/")))
+def has_path_prefix(call: Call, record: Entity | ManagedPolicy) -> bool:
+    return record["path"].startswith(call.params.get("PathPrefix", "/"))
 
 
 def build_page(call: Call, member: str, items: Sequence[Any], *order: str, is_descending: bool = False) -> Params:

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+from aurora_mysql.iam.document import Entity
 from aurora_mysql.iam.identities import get_groups, set_groups
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.iam.entities import (
     GROUP,
     PAGING,
     USER,
-    Record,
     build_page,
     check_quota,
     no_such_entity,
 )
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("iam")
 
@@ -88,5 +89,5 @@ async def list_groups_for_user(call: Call) -> Params:
     return build_page(call, "Groups", groups, "GroupName")
 
 
-def _list_members(document: Document, group: str) -> dict[str, Record]:
+def _list_members(document: Document, group: str) -> dict[str, Entity]:
     return {name: user for name, user in USER.get_table(document).items() if group in get_groups(user)}

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.managed_settings import SettingsName
+from aurora_mysql.iam.document import LoginSettings
 from aurora_mysql.iam.login_tokens import CONNECT, SETTINGS_NAME
 from aurora_mysql.manager.core.clusters import INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
@@ -13,7 +14,7 @@ from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util.addresses import format_endpoint
 
 
-def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
+def derive_settings(manager: Manager, cluster: ClusterRef) -> LoginSettings | None:
     attributes = cluster.attributes
     if not attributes.get("IAMDatabaseAuthenticationEnabled"):
         return None
@@ -48,4 +49,5 @@ def _list_machine_hosts(cluster: ClusterRef) -> list[str]:
     return [format_endpoint(machine.address, 0).removesuffix(":0") for machine in machines]
 
 
-SERVICE = Service("iam", settings={SETTINGS_NAME: derive_settings})
+SERVICE = Service("iam")
+SERVICE.add_settings(SettingsName[LoginSettings](SETTINGS_NAME), derive_settings)

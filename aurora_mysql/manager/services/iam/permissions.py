@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from functools import partial
 
+from aurora_mysql.iam.document import Entity
 from aurora_mysql.iam.identities import get_inline_policies
 from aurora_mysql.iam.policies import MAX_POLICY_CHARS, count_chars
 from aurora_mysql.iam.stored_policies import unwrap_policy
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.iam.entities import (
     KINDS,
     PAGING,
     Kind,
-    Record,
     build_page,
     check_name,
     check_policy,
@@ -84,7 +85,7 @@ async def detach_policy(kind: Kind, call: Call) -> Params:
     return {}
 
 
-def _find_inline_name(call: Call, entity: Record) -> str:
+def _find_inline_name(call: Call, entity: Entity) -> str:
     if (name := find_name(get_inline_policies(entity), call.params["PolicyName"])) is None:
         raise no_such_entity(f"The inline policy with name {call.params['PolicyName']}")
     return name

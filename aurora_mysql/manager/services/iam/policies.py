@@ -7,19 +7,19 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 
+from aurora_mysql.iam.document import ManagedPolicy
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
 from aurora_mysql.iam.policies import PolicyError, validate_policy
 from aurora_mysql.iam.stored_policies import unwrap_policy
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import list_tags, remove_tags
 from aurora_mysql.manager.services.iam.entities import (
     KINDS,
     MAX_ENTITIES,
     PAGING,
-    Record,
     add_initial_tags,
     build_page,
     check_description,
@@ -36,6 +36,7 @@ from aurora_mysql.manager.services.iam.entities import (
     list_policy_arns,
     no_such_entity,
 )
+from aurora_mysql.manager.tables.document import Document
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +52,7 @@ def _list_new_arns(call: Call) -> list[str]:
 @SERVICE.action("CreatePolicy", "PolicyName Path PolicyDocument Description Tags", _list_new_arns)
 async def create_policy(call: Call) -> Params:
     params, (arn,) = call.params, _list_new_arns(call)
-    policy: Record = {
+    policy: ManagedPolicy = {
         "name": check_name(params["PolicyName"], 128),
         "id": generate_id("ANPA", 17),
         "arn": arn,
@@ -189,7 +190,7 @@ def _list_stored_policies(document: Document) -> Iterator[tuple[str, str, bool]]
         yield f"policy {arn}", policy["versions"][policy["default"]], False
 
 
-def _add_version(policy: Record, text: str) -> str:
+def _add_version(policy: ManagedPolicy, text: str) -> str:
     """Add a version and return its id, which no deleted version has had. Raises ApiError."""
     check_quota(len(policy["versions"]) + 1, MAX_VERSIONS, "versions per policy")
     policy["last_version"] += 1
@@ -198,7 +199,7 @@ def _add_version(policy: Record, text: str) -> str:
     return version
 
 
-def _find_version(call: Call, policy: Record) -> str:
+def _find_version(call: Call, policy: ManagedPolicy) -> str:
     version: str = call.params["VersionId"]
     if version not in policy["versions"]:
         raise no_such_entity(f"Version {version} of policy {policy['arn']}")
@@ -210,7 +211,7 @@ def _count_attachments(document: Document) -> Counter[str]:
     return Counter(arn for entity in entities for arn in entity["attached"])
 
 
-def _describe(document: Document, policy: Record, attachment_count: int) -> Params:
+def _describe(document: Document, policy: ManagedPolicy, attachment_count: int) -> Params:
     return {
         "PolicyName": policy["name"],
         "PolicyId": policy["id"],
@@ -227,7 +228,7 @@ def _describe(document: Document, policy: Record, attachment_count: int) -> Para
     }
 
 
-def _describe_version(policy: Record, version: str) -> Params:
+def _describe_version(policy: ManagedPolicy, version: str) -> Params:
     return {
         "VersionId": version,
         "IsDefaultVersion": version == policy["default"],

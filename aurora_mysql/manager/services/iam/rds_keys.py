@@ -7,16 +7,15 @@ resources, such as a parameter group, because a condition would otherwise refuse
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from aurora_mysql.iam.request_context import RequestContext, Values
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.services.backups.records import ARN_KIND, SNAPSHOTS
 from aurora_mysql.manager.services.rds.engines import MYSQL
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.names import resolve_name
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 
 _Keys = dict[str, Values | None]
 
@@ -45,7 +44,7 @@ def _describe_keys(call: Call, action: str, resource: str) -> RequestContext:
         attributes = cluster["attributes"]
         keys = _describe_cluster(attributes, requested.get(_MANAGE_PASSWORD, "MasterUserSecret" in attributes))
     if instance is not None:
-        keys |= _describe_instance(instance["attributes"] | call.params)
+        keys |= _describe_instance({**instance["attributes"], **call.params})
     elif "DBInstanceClass" in call.params and "DBInstanceIdentifier" in call.params:
         keys |= _describe_instance(call.params)
     elif cluster is not None and action.endswith("DBInstance"):
@@ -53,17 +52,16 @@ def _describe_keys(call: Call, action: str, resource: str) -> RequestContext:
     return RequestContext(keys)
 
 
-def _find_cluster(call: Call, text: str) -> Record | None:
-    record: Record | None = call.manager.document[CLUSTERS].get(resolve_name(call.manager, "cluster", text))
-    return record
+def _find_cluster(call: Call, text: str) -> ClusterRecord | None:
+    return call.manager.document[CLUSTERS].get(resolve_name(call.manager, "cluster", text))
 
 
-def _find_instance(call: Call, text: str) -> Record | None:
+def _find_instance(call: Call, text: str) -> InstanceRecord | None:
     name = resolve_name(call.manager, "db", text)
     return next((record for key, record in call.manager.document[INSTANCES].items() if key.lower() == name), None)
 
 
-def _describe_cluster(attributes: Mapping[str, Any], is_password_managed: bool) -> _Keys:
+def _describe_cluster(attributes: Mapping[str, object], is_password_managed: bool) -> _Keys:
     values = {"StorageEncrypted": False, **attributes}
     keys: _Keys = {key: _format(values.get(name)) for key, name in _INHERITED.items()}
     return keys | {"rds:managemasteruserpassword": _format(is_password_managed)}
@@ -72,6 +70,7 @@ def _describe_cluster(attributes: Mapping[str, Any], is_password_managed: bool) 
 def _describe_restored_cluster(call: Call) -> _Keys:
     """Return the keys that a new cluster gets from its source. They are unknown if the source is."""
     params, manager = call.params, call.manager
+    source: Mapping[str, object] | None
     if "SnapshotIdentifier" in params:
         snapshot = manager.document[SNAPSHOTS].get(resolve_name(manager, ARN_KIND, params["SnapshotIdentifier"]))
         source = snapshot["inherits"]["parameters"] if snapshot else None
@@ -83,24 +82,24 @@ def _describe_restored_cluster(call: Call) -> _Keys:
     return keys if source is not None else keys | dict.fromkeys(_INHERITED)
 
 
-def _describe_instance(attributes: Mapping[str, Any]) -> _Keys:
+def _describe_instance(attributes: Mapping[str, object]) -> _Keys:
     return _FIXED | {
         "rds:databaseclass": _format(attributes.get("DBInstanceClass")),
         "rds:publiclyaccessible": _format(attributes.get("PubliclyAccessible", False)),
     }
 
 
-def _describe_scaled_reader(call: Call, cluster: Record) -> _Keys:
+def _describe_scaled_reader(call: Call, cluster: ClusterRecord) -> _Keys:
     """Return the keys of a reader that auto scaling would add. It gets the class of the writer, which can change."""
     instances = list_instances(call.manager.document, cluster["attributes"]["DBClusterIdentifier"])
     classes = tuple(instance["attributes"]["DBInstanceClass"] for instance in instances)
     return _describe_instance({}) | {"rds:databaseclass": classes or None}
 
 
-def _format(value: str | bool | None) -> Values:
+def _format(value: object) -> Values:
     if isinstance(value, bool):
         return ("true" if value else "false",)
-    return (value,) if value else ()
+    return (str(value),) if value else ()
 
 
 SERVICE = Service("rds", describe_keys=_describe_keys)

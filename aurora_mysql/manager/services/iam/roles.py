@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.iam.document import Entity
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.iam.entities import (
     PAGING,
     ROLE,
-    Record,
     build_page,
     check_description,
     check_policy,
     encode_policy,
 )
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("iam")
 
@@ -27,7 +28,7 @@ async def create_role(call: Call) -> Params:
     trust = check_policy(call.params["AssumeRolePolicyDocument"], is_trust_policy=True)
     async with call.manager.store.change() as document:
         name, role = ROLE.add(call, document)
-        role.update(trust=trust, description="", max_session_s=DEFAULT_SESSION_S)
+        role |= {"trust": trust, "description": "", "max_session_s": DEFAULT_SESSION_S}
         _apply_options(role, call.params)
     return {"Role": _describe(document, name)}
 
@@ -79,7 +80,7 @@ async def list_instance_profiles_for_role(call: Call) -> Params:
     return build_page(call, "InstanceProfiles", [])
 
 
-def _apply_options(role: Record, params: Params) -> None:
+def _apply_options(role: Entity, params: Params) -> None:
     if "Description" in params:
         role["description"] = check_description(params["Description"])
     role["max_session_s"] = params.get("MaxSessionDuration", role["max_session_s"])

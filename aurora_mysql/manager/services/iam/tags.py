@@ -4,24 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from aurora_mysql.manager.core.context import Call, FindResources, Params, Service
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.iam.document import Entity, ManagedPolicy
+from aurora_mysql.manager.core.context import Call, FindResources, Service
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.iam.entities import (
     PAGING,
     ROLE,
     USER,
-    Record,
     build_page,
     find_own_policy,
     find_policy,
     list_policy_arns,
 )
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("iam")
 
 #: Returns the record that a request names.
-_Find = Callable[[Call, Document], Record]
+_Find = Callable[[Call, Document], Entity | ManagedPolicy]
 
 
 def _register(title: str, parameter: str, resources: FindResources, find: _Find) -> None:

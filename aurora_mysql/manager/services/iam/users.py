@@ -5,20 +5,21 @@ from __future__ import annotations
 import time
 from functools import partial
 
+from aurora_mysql.iam.document import AccessKey
 from aurora_mysql.iam.identities import generate_id, generate_secret, get_groups
 from aurora_mysql.iam.trust import rename_principal
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.iam.entities import (
     PAGING,
     USER,
-    Record,
     build_page,
     check_quota,
     no_such_entity,
 )
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("iam")
 
@@ -78,7 +79,7 @@ async def create_access_key(call: Call) -> Params:
         name, _ = USER.find(call, document)
         check_quota(len(_list_keys(document, name)) + 1, MAX_KEYS_PER_USER, "access keys per user")
         key_id = generate_id("AKIA")
-        key = {"user": name, "secret": generate_secret(), "status": "Active", "created_s": time.time()}
+        key: AccessKey = {"user": name, "secret": generate_secret(), "status": "Active", "created_s": time.time()}
         document["iam"]["keys"][key_id] = key
     return {"AccessKey": _describe_key(key_id, key) | {"SecretAccessKey": key["secret"]}}
 
@@ -132,11 +133,11 @@ async def delete_login_profile(call: Call) -> Params:
     raise no_such_entity(f"The login profile of {USER.find(call, call.manager.document)[0]}")
 
 
-def _list_keys(document: Document, user: str) -> dict[str, Record]:
+def _list_keys(document: Document, user: str) -> dict[str, AccessKey]:
     return {key_id: key for key_id, key in document["iam"]["keys"].items() if key["user"] == user}
 
 
-def _find_key(call: Call, document: Document) -> Record:
+def _find_key(call: Call, document: Document) -> AccessKey:
     """Return the requested key if it belongs to the user on whom the caller has permission. Raises ApiError."""
     key = _list_keys(document, USER.find(call, document)[0]).get(call.params["AccessKeyId"])
     if key is None:
@@ -144,5 +145,5 @@ def _find_key(call: Call, document: Document) -> Record:
     return key
 
 
-def _describe_key(key_id: str, key: Record) -> Params:
+def _describe_key(key_id: str, key: AccessKey) -> Params:
     return {"UserName": key["user"], "AccessKeyId": key_id, "Status": key["status"], "CreateDate": key["created_s"]}

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.encryption.root_key import RootKey
@@ -16,25 +16,38 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.machine_requests import MachineRequest
 from aurora_mysql.manager.services.logs.files import RotatedError
 from aurora_mysql.manager.services.logs.local_reads import READS, READS_WITHOUT_KEY, ClusterLogs
 
 log = logging.getLogger(__name__)
 
-#: The name of :func:`read_local_logs` in requests between managers.
-READ_LOGS = "read_logs"
+P = ParamSpec("P")
+R = TypeVar("R")
+
+#: A cluster's identifier, the name of a function in READS, and its keyword arguments. The function types the answer.
+ReadRequest = tuple[str, str, Mapping[str, object]]
+
+READ_LOGS = MachineRequest[ReadRequest, Any]("read_logs")
 _ATTEMPTS = 5
 #: A key is unlocked again after this time, so that a revoked key stops working here too.
 _KEY_REUSE_S = 10.0
 
 
-async def read_logs(manager: Manager, cluster: ClusterRef, read: str, **arguments: Any) -> list[Any]:
+async def read_logs(
+    manager: Manager,
+    cluster: ClusterRef,
+    read: Callable[Concatenate[ClusterLogs, P], R | None],
+    *_: P.args,
+    **arguments: P.kwargs,
+) -> list[R]:
     """Return the results of one of READS on the machines that answer, without any None. Raises ApiError."""
-    results = await manager.ask_all(READ_LOGS, [cluster.identifier, read, arguments])
+    name = next(name for name, function in READS.items() if function is read)
+    results = await READ_LOGS.ask_all(manager, (cluster.identifier, name, arguments))
     return [result for result in results if result is not None]
 
 
-async def read_local_logs(manager: Manager, request: list[Any]) -> Any:
+async def read_local_logs(manager: Manager, request: ReadRequest) -> object:
     identifier, read, arguments = request
     if (cluster := manager.clusters.get(identifier)) is None:
         return None
@@ -51,7 +64,7 @@ class LogReader:
         #: By resource id, a key and the monotonic time until which it is used.
         self._keys: dict[str, tuple[RootKey | None, float]] = {}
 
-    async def run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], Any], *, needs_key: bool) -> Any:
+    async def run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], R], *, needs_key: bool) -> R:
         try:
             return await asyncio.get_running_loop().run_in_executor(self._thread, self._run, cluster, read, needs_key)
         except ApiError:
@@ -60,7 +73,7 @@ class LogReader:
             message = f"The logs of cluster {cluster.identifier} can't be read: {error}"
             raise ApiError("ServiceUnavailableException", message, status=503) from None
 
-    def _run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], Any], needs_key: bool) -> Any:
+    def _run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], R], needs_key: bool) -> R:
         logs = self._open(cluster, needs_key=needs_key)
         for _ in range(_ATTEMPTS - 1):
             try:

@@ -6,11 +6,13 @@ import re
 import time
 from collections.abc import Mapping
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.logs.records import DELETIONS, GROUPS, find_arns, find_group, format_group_arn
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.monitoring import LogGroupAttributes
 
 SERVICE = Service("logs")
 
@@ -95,9 +97,9 @@ async def list_group_tags(call: Call) -> Params:
     return {"tags": {tag["Key"]: tag["Value"] for tag in list_tags(call.manager.document, find_group(call).arn)}}
 
 
-def _add_record(document: Document, name: str, attributes: Mapping[str, object]) -> Params:
+def _add_record(document: Document, name: str, attributes: LogGroupAttributes) -> LogGroupAttributes:
     """Return a group's record, which is added with `attributes` if there is none. Raises ApiError."""
-    record: Params = document[GROUPS].setdefault(name, dict(attributes))
+    record = document[GROUPS].setdefault(name, attributes.copy())
     if len(document[GROUPS]) > MAX_GROUPS:
         raise ApiError("LimitExceededException", f"A manager records at most {MAX_GROUPS} log groups.")
     return record

@@ -6,20 +6,27 @@ import base64
 import json
 import re
 import time
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Concatenate, ParamSpec, TypeVar
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import SortKey, paginate
+from aurora_mysql.manager.services.logs import local_reads
 from aurora_mysql.manager.services.logs.access import READ_LOGS, read_local_logs, read_logs
+from aurora_mysql.manager.services.logs.local_reads import ClusterLogs
 from aurora_mysql.manager.services.logs.pages import Page, merge_pages
 from aurora_mysql.manager.services.logs.patterns import parse_pattern
 from aurora_mysql.manager.services.logs.records import Group, find_arns, find_group, list_groups
 from aurora_mysql.manager.services.logs.stream import Event, Position, Scan
 from aurora_mysql.query_logs.batches import MAX_BATCH_EVENTS
 
-SERVICE = Service("logs", machine_requests={READ_LOGS: read_local_logs})
+P = ParamSpec("P")
+R = TypeVar("R")
+
+SERVICE = Service("logs")
+READ_LOGS.register(SERVICE, read_local_logs)
 
 #: Instances write their entries a moment late. A client that follows several streams by time would skip the entries
 #: that one instance writes after it has seen newer ones of another, so a search leaves out the newest events.
@@ -35,16 +42,22 @@ def _find_group(call: Call) -> Group:
     return find_group(call)
 
 
-async def _read_group(call: Call, group: Group, read: str, **arguments: Any) -> list[Any]:
+async def _read_group(
+    call: Call,
+    group: Group,
+    read: Callable[Concatenate[ClusterLogs, P], R | None],
+    *args: P.args,
+    **arguments: P.kwargs,
+) -> list[R]:
     if group.cluster is None:
         return []
-    return await read_logs(call.manager, group.cluster, read, kind=group.kind, **arguments)
+    return await read_logs(call.manager, group.cluster, read, *args, **arguments)
 
 
 @SERVICE.action("DescribeLogGroups", "logGroupNamePrefix logGroupNamePattern nextToken limit")
 async def describe_log_groups(call: Call) -> Params:
     async def describe(group: Group) -> Params:
-        sizes = await _read_group(call, group, "sum_sizes")
+        sizes = await _read_group(call, group, local_reads.sum_sizes, kind=group.kind)
         return {
             "logGroupName": group.name,
             "arn": f"{group.arn}:*",
@@ -72,7 +85,7 @@ async def describe_log_streams(call: Call) -> Params:
     prefix = params.get("logStreamNamePrefix", "")
     streams = [
         stream | {"arn": f"{group.arn}:log-stream:{stream['logStreamName']}"}
-        for found in await _read_group(call, group, "describe_streams", prefix=prefix)
+        for found in await _read_group(call, group, local_reads.describe_streams, kind=group.kind, prefix=prefix)
         for stream in found
     ]
 
@@ -130,14 +143,33 @@ async def filter_log_events(call: Call) -> Params:
 
 
 async def _search(
-    call: Call, group: Group, end_ms: int, is_forward: bool, positions: dict[str, Position], **selection: Any
+    call: Call,
+    group: Group,
+    end_ms: int,
+    is_forward: bool,
+    positions: dict[str, Position],
+    *,
+    names: list[str] | None,
+    prefix: str = "",
+    pattern: str = "",
 ) -> Page | None:
     """Return one page of the selected streams on all machines, or None if there is no such stream."""
     start_ms = max(call.params.get("startTime", 0), group.find_oldest_ms(int(time.time() * 1000)))
     scan = Scan(min(start_ms, _MAX_NUMBER), min(end_ms, _MAX_NUMBER), is_forward)
     limit = min(call.params.get("limit", MAX_BATCH_EVENTS), MAX_BATCH_EVENTS)
-    arguments = {"scan": scan, "positions": positions, "limit": limit, **selection}
-    pages = [Page.from_fields(found) for found in await _read_group(call, group, "search", **arguments)]
+    answers = await _read_group(
+        call,
+        group,
+        local_reads.search,
+        kind=group.kind,
+        scan=scan,
+        positions=positions,
+        limit=limit,
+        names=names,
+        prefix=prefix,
+        pattern=pattern,
+    )
+    pages = list(map(Page.from_fields, answers))
     return merge_pages(pages, limit, is_forward=is_forward) if pages else None
 
 

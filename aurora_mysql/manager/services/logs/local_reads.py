@@ -8,17 +8,16 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.logs.files import ERROR, KINDS, LogFile, identify_files, list_files
-from aurora_mysql.manager.services.logs.pages import read_page
+from aurora_mysql.manager.services.logs.pages import PageFields, read_page
 from aurora_mysql.manager.services.logs.patterns import parse_pattern
 from aurora_mysql.manager.services.logs.portions import MAX_PORTION_BYTES, read_last_lines, read_portion
-from aurora_mysql.manager.services.logs.stream import LogStream, Scan
+from aurora_mysql.manager.services.logs.stream import LogStream, Position, Scan
 from aurora_mysql.sql.context.variables.log_variables import AUDIT, GENERAL, SLOW
 
 DEFAULT_LINES = 10_000
@@ -55,11 +54,11 @@ class ClusterLogs:
         return named
 
 
-def sum_sizes(logs: ClusterLogs, kind: str) -> int:
+def sum_sizes(logs: ClusterLogs, *, kind: str) -> int:
     return sum(file.size_bytes for name in logs.instances for file in logs.list_files(name, kind))
 
 
-def describe_streams(logs: ClusterLogs, kind: str, prefix: str) -> list[Params]:
+def describe_streams(logs: ClusterLogs, *, kind: str, prefix: str) -> list[Params]:
     descriptions = []
     for name in (name for name in logs.instances if name.startswith(prefix)):
         files = logs.list_files(name, kind)
@@ -75,14 +74,15 @@ def describe_streams(logs: ClusterLogs, kind: str, prefix: str) -> list[Params]:
 
 def search(
     logs: ClusterLogs,
+    *,
     kind: str,
-    scan: list[Any],
-    positions: dict[str, list[int]],
+    scan: tuple[int, float, bool],
+    positions: Mapping[str, Position],
     limit: int,
     names: list[str] | None = None,
     prefix: str = "",
     pattern: str = "",
-) -> tuple[Any, ...] | None:
+) -> PageFields | None:
     """Return the fields of a Page of the selected streams, or None if this machine has none of them."""
     selected = [name for name in logs.instances if name.startswith(prefix) and (names is None or name in names)]
     if not selected:
@@ -97,7 +97,7 @@ def search(
     return read_page(streams, wanted, own, limit, parse_pattern(pattern))
 
 
-def describe_files(logs: ClusterLogs, instance: str) -> list[Params] | None:
+def describe_files(logs: ClusterLogs, *, instance: str) -> list[Params] | None:
     """Return the instance's files, or None if it isn't on this machine."""
     if instance not in logs.instances:
         return None
@@ -105,7 +105,7 @@ def describe_files(logs: ClusterLogs, instance: str) -> list[Params] | None:
     return [{"LogFileName": name, "LastWritten": file.modified_ms, "Size": file.size_bytes} for name, file in files]
 
 
-def download(logs: ClusterLogs, instance: str, name: str, marker: str, lines: int) -> Params | None:
+def download(logs: ClusterLogs, *, instance: str, name: str, marker: str, lines: int) -> Params | None:
     """Return the end of a file or the lines after `marker`, or None if the instance isn't on this machine.
 
     A marker has the file's id, so that it stays with its file when the log is rotated.
@@ -132,7 +132,7 @@ def download(logs: ClusterLogs, instance: str, name: str, marker: str, lines: in
     }
 
 
-READS: dict[str, Callable[..., Any]] = {
+READS: dict[str, Callable[..., object]] = {
     "sum_sizes": sum_sizes,
     "describe_streams": describe_streams,
     "search": search,

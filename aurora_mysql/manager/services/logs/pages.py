@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.manager.services.logs.stream import Event, LogStream, Position, Scan
 from aurora_mysql.query_logs.batches import EVENT_OVERHEAD_BYTES, MAX_BATCH_BYTES
 
 #: One request examines about this much text on each machine. A search continues with the next page.
 MAX_SCANNED_BYTES = 8 << 20
+
+
+#: A :class:`Page` as it is sent between managers, which get lists in place of its tuples.
+PageFields = tuple[Sequence[tuple[int, str, Position, bytes]], Mapping[str, Position], int | None]
 
 
 class Page(NamedTuple):
@@ -24,10 +28,15 @@ class Page(NamedTuple):
     next_ms: int | None
 
     @classmethod
-    def from_fields(cls, fields: Sequence[Any]) -> Page:
+    def from_fields(cls, fields: PageFields) -> Page:
         """Return the page that another manager has sent, with lists in the place of tuples."""
-        events = [Event(time_ms, stream, tuple(position), message) for time_ms, stream, position, message in fields[0]]
-        return cls(events, {name: tuple(position) for name, position in fields[1].items()}, fields[2])
+        events = [
+            Event(time_ms, stream, (file, section, index), message)
+            for time_ms, stream, (file, section, index), message in fields[0]
+        ]
+        return cls(
+            events, {name: (file, section, index) for name, (file, section, index) in fields[1].items()}, fields[2]
+        )
 
 
 def read_page(

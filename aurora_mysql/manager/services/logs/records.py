@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Final
 
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.logs.files import KINDS
 from aurora_mysql.manager.services.parameter_groups.delivery import is_audit_upload_enabled
+from aurora_mysql.manager.tables.monitoring import LogGroupAttributes
 
 #: By name, the members of LogGroup that a user has set. A record stays with its name when a cluster is renamed.
-GROUPS = "logs.groups"
+GROUPS: Final = "logs.groups"
 #: By a cluster's resource id and then by the kind of log, the time in milliseconds at which its group was last deleted.
-DELETIONS = "logs.deletions"
+DELETIONS: Final = "logs.deletions"
 _DAY_MS = 86_400_000
 
 
@@ -25,7 +25,7 @@ class Group:
 
     name: str
     arn: str
-    attributes: Mapping[str, Any]
+    attributes: LogGroupAttributes
     cluster: ClusterRef | None = None
     kind: str = ""
     deleted_ms: int = 0
@@ -33,7 +33,7 @@ class Group:
     def find_oldest_ms(self, now_ms: int) -> int:
         """Return the time before which the group shows no events."""
         days = self.attributes.get("retentionInDays")
-        return max(self.deleted_ms, 0 if days is None else now_ms - int(days) * _DAY_MS)
+        return max(self.deleted_ms, 0 if days is None else now_ms - days * _DAY_MS)
 
 
 def format_group_arn(manager: Manager, name: str) -> str:
@@ -46,7 +46,7 @@ def list_groups(manager: Manager) -> dict[str, Group]:
     for identifier, cluster in manager.clusters.items():
         exported = cluster.attributes.get("EnabledCloudwatchLogsExports", ())
         created_s = cluster.attributes.get("ClusterCreateTime")
-        default = {"creationTime": None if created_s is None else int(created_s * 1000)}
+        default: LogGroupAttributes = {"creationTime": None if created_s is None else int(created_s * 1000)}
         deletions = manager.document[DELETIONS].get(cluster.resource_id, {})
         for kind in KINDS:
             if kind in exported or (kind == "audit" and is_audit_upload_enabled(manager, cluster)):

@@ -6,10 +6,11 @@ import copy
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.cluster.state.group_parameters import PARAMETERS as GROUP_PARAMETERS
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.parameter_groups.definitions import (
     CLUSTER_ONLY,
@@ -31,11 +32,14 @@ from aurora_mysql.manager.services.parameter_groups.groups import (
 from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.engines import FAMILIES, MYSQL_FAMILY
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.hooks import RESOURCE_KINDS, Record, ResourceKind
+from aurora_mysql.manager.services.rds.hooks import RESOURCE_KINDS, ResourceKind
 from aurora_mysql.manager.services.rds.names import check_identifier, find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.clusters import ParameterGroup
+from aurora_mysql.manager.tables.document import Document
 
-SERVICE = Service("rds", settings={"parameters": derive_settings})
+SERVICE = Service("rds")
+SERVICE.add_settings(GROUP_PARAMETERS, derive_settings)
 
 MAX_GROUPS, MAX_NAME_CHARS = 50, 255
 _SOURCES = ("user", "system", "engine-default")
@@ -54,7 +58,7 @@ async def copy_group(kind: GroupKind, call: Call) -> Params:
         return _add_group(kind, call, document, f"Target{kind.shape}Identifier", record)
 
 
-def _add_group(kind: GroupKind, call: Call, document: Document, member: str, record: Record) -> Params:
+def _add_group(kind: GroupKind, call: Call, document: Document, member: str, record: ParameterGroup) -> Params:
     name = check_identifier(call.params[member], member, MAX_NAME_CHARS)
     check_values({"Description": record["description"]})
     if kind.exists(document, name):
@@ -78,7 +82,7 @@ async def delete_group(kind: GroupKind, call: Call) -> Params:
     name = _get_name(kind, call)
     async with call.manager.store.change() as document:
         _find_changeable(kind, document, name)
-        if users := [key for key, user in document[kind.users].items() if kind.get_name(user["attributes"]) == name]:
+        if users := [user for user, group in kind.list_users(document).items() if group == name]:
             raise ApiError("InvalidDBParameterGroupStateFault", f"{kind.shape} {name} is in use by {users[0]}.")
         del document[kind.table][name]
         remove_tags(document, format_arn(call.manager, kind.arn_kind, name))
@@ -134,7 +138,7 @@ async def reset_group(kind: GroupKind, call: Call) -> Params:
     async with call.manager.store.change() as document:
         record = _find_changeable(kind, document, name)
         if not parameters:
-            record.update(parameters={}, deferred=[])
+            record |= {"parameters": {}, "deferred": []}
         for parameter in parameters or ():
             variable = check_name(parameter.get("ParameterName", ""))
             _set_apply_method(record, variable, parameter)
@@ -147,7 +151,7 @@ def _has_parameter(kind: GroupKind, name: str) -> bool:
     return kind is CLUSTER_GROUPS or name not in CLUSTER_ONLY
 
 
-def _remove_variable(record: Record, variable: str) -> None:
+def _remove_variable(record: ParameterGroup, variable: str) -> None:
     """Remove a variable under each of its names, so that a group never has two values for it."""
     record["parameters"] = {
         name: it for name, it in record["parameters"].items() if get_variable_name(name) != variable
@@ -155,7 +159,7 @@ def _remove_variable(record: Record, variable: str) -> None:
     record["deferred"] = [name for name in record["deferred"] if get_variable_name(name) != variable]
 
 
-def _set_apply_method(record: Record, variable: str, parameter: Params) -> str:
+def _set_apply_method(record: ParameterGroup, variable: str, parameter: Params) -> str:
     method: str = parameter.get("ApplyMethod", "immediate")
     if method not in ("immediate", "pending-reboot"):
         raise InvalidParameter("ApplyMethod must be immediate or pending-reboot.")
@@ -173,7 +177,7 @@ def _get_name(kind: GroupKind, call: Call, member: str = "") -> str:
     return resolve_name(call.manager, kind.arn_kind, call.params[member or kind.name_member])
 
 
-def _find_changeable(kind: GroupKind, document: Document, name: str) -> Record:
+def _find_changeable(kind: GroupKind, document: Document, name: str) -> ParameterGroup:
     if is_default_group(name):
         raise ApiError("InvalidDBParameterGroupStateFault", "A default parameter group cannot be modified or deleted.")
     return kind.find(document, name)
@@ -194,7 +198,7 @@ def _filter_names(kind: GroupKind, params: Params) -> Iterable[str]:
     return [name for name in names if all(name in item["Values"] for item in filters)]
 
 
-def _describe(kind: GroupKind, call: Call, name: str, record: Record) -> Params:
+def _describe(kind: GroupKind, call: Call, name: str, record: ParameterGroup) -> Params:
     return {
         kind.name_member: name,
         "DBParameterGroupFamily": record.get("family", MYSQL_FAMILY),

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import Any, NoReturn
+from typing import NoReturn
 
+from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.parameter_groups import formulas
 from aurora_mysql.manager.services.parameter_groups.aurora_parameters import (
     ALIASES,
@@ -77,7 +79,7 @@ def _translate(name: str, text: str) -> str:
     return VALUE_ALIASES.get(get_variable_name(name), {}).get(text.upper(), text)
 
 
-def parse_value(name: str, text: str, inputs: formulas.Inputs | None = None) -> Any:
+def parse_value(name: str, text: str, inputs: formulas.Inputs | None = None) -> ParameterValue:
     """Return the value of the system variable for a parameter's text. Raises InvalidParameter.
 
     A formula needs `inputs`. Its result is moved into the variable's range, because it must suit every instance class.
@@ -95,10 +97,13 @@ def parse_value(name: str, text: str, inputs: formulas.Inputs | None = None) -> 
             result = formulas.evaluate(text, inputs)
         except formulas.FormulaError as error:
             refuse(reason=f"The formula is invalid: {error}.")
-        return type(variable.default)(min(max(result, variable.low), variable.high))
+        clamped: ParameterValue = type(variable.default)(min(max(result, variable.low), variable.high))
+        return clamped
     try:
         # SET only warns about a value that is out of range.
-        parsed = validate_value(variable_name, variable, _parse_literal(variable, _translate(name, text)), refuse)
+        parsed: ParameterValue | None = validate_value(
+            variable_name, variable, _parse_literal(variable, _translate(name, text)), refuse
+        )
     except MySQLError:
         refuse()
     if parsed is None or (variable.effect is Effect.DEFAULT_ONLY and parsed != variable.default):
@@ -114,11 +119,11 @@ def _parse_literal(variable: Variable, text: str) -> str | float:
     return text
 
 
-def format_value(value: Any) -> str:
+def format_value(value: object) -> str:
     return str(int(value) if isinstance(value, bool) else value)
 
 
-def describe_default(name: str) -> dict[str, Any]:
+def describe_default(name: str) -> Params:
     """Return the API's description of a parameter that no group has changed."""
     variable = PARAMETERS[name]
     return {

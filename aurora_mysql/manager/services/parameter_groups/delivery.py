@@ -3,37 +3,44 @@
 from __future__ import annotations
 
 import logging
-from typing import Any
 
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.group_parameters import ParameterEntry, ParameterSettings
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.parameter_groups.definitions import get_variable_name, has_formula, parse_value
 from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
 from aurora_mysql.manager.services.parameter_groups.formulas import Inputs
-from aurora_mysql.manager.services.parameter_groups.groups import CLUSTER_GROUPS, INSTANCE_GROUPS, is_default_group
+from aurora_mysql.manager.services.parameter_groups.groups import (
+    CLUSTER_GROUPS,
+    INSTANCE_GROUPS,
+    get_instance_group,
+    is_default_group,
+)
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
+from aurora_mysql.manager.tables.clusters import ClusterRecord, GroupParameter, InstanceRecord, ParameterGroup
 
 log = logging.getLogger(__name__)
 
 _STATUS_TIMEOUT_S = 1.0
 
 
-def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
+def derive_settings(manager: Manager, cluster: ClusterRef) -> ParameterSettings | None:
     """Return the managed settings `parameters`. An instance's group overrides the cluster's."""
     document = manager.document
-    shared = CLUSTER_GROUPS.find(document, CLUSTER_GROUPS.get_name(cluster.attributes))
+    shared = CLUSTER_GROUPS.find(document, cluster.attributes["DBClusterParameterGroup"])
     common = _merge(build_inputs(cluster=cluster.attributes), shared)
     instances = {}
     for record in list_instances(document, cluster.identifier):
         attributes = record["attributes"]
-        is_default = is_default_group(name := INSTANCE_GROUPS.get_name(attributes))
+        is_default = is_default_group(name := get_instance_group(attributes))
         if "formulas" in common or not is_default:
             inputs = build_inputs(attributes["DBInstanceClass"], cluster.attributes)
             entry = _merge(inputs, shared, INSTANCE_GROUPS.find(document, name))
-            instances[get_process_id(record)] = entry | ({"has_own_group": False} if is_default else {})
+            instances[get_process_id(record)] = entry | {"has_own_group": False} if is_default else entry
     forwards_writes = cluster.attributes.get("LocalWriteForwardingStatus") == "enabled"
     if not (instances or forwards_writes or shared["parameters"] or shared["deferred"]):
         return None
@@ -47,9 +54,9 @@ def is_audit_upload_enabled(manager: Manager, cluster: ClusterRef) -> bool:
     return any(entry["values"].get("server_audit_logs_upload") for entry in entries)
 
 
-def _merge(inputs: Inputs, *groups: hooks.Record) -> dict[str, Any]:
+def _merge(inputs: Inputs, *groups: ParameterGroup) -> ParameterEntry:
     """Return an entry of the settings. Instances get only results; the `formulas` are for copies of the cluster."""
-    entries: dict[str, hooks.Record] = {}
+    entries: dict[str, GroupParameter] = {}
     deferred: set[str] = set()
     for group in groups:
         own = {get_variable_name(name): entry for name, entry in group["parameters"].items()}
@@ -58,28 +65,29 @@ def _merge(inputs: Inputs, *groups: hooks.Record) -> dict[str, Any]:
     formulas = {name: entry["text"] for name, entry in entries.items() if has_formula(name, entry["text"])}
     values = {name: entry["value"] for name, entry in entries.items()}
     values |= {name: parse_value(name, text, inputs) for name, text in formulas.items()}
-    return {"values": values, "deferred": sorted(deferred)} | ({"formulas": formulas} if formulas else {})
+    merged = ParameterEntry(values=values, deferred=sorted(deferred))
+    return merged | {"formulas": formulas} if formulas else merged
 
 
-def _check_cluster(change: hooks.Change) -> None:
-    name = CLUSTER_GROUPS.get_name(change.attributes)
+def _check_cluster(change: hooks.Change[ClusterRecord]) -> None:
+    name = change.record["attributes"]["DBClusterParameterGroup"]
     change.authorize_group(CLUSTER_GROUPS.arn_kind, CLUSTER_GROUPS.name_member, name)
     CLUSTER_GROUPS.find(change.document, name, "DBClusterParameterGroupNotFoundFault")
 
 
-def _check_instance(change: hooks.Change) -> None:
-    name = INSTANCE_GROUPS.get_name(change.attributes)
+def _check_instance(change: hooks.Change[InstanceRecord]) -> None:
+    name = get_instance_group(change.record["attributes"])
     change.authorize_group(INSTANCE_GROUPS.arn_kind, INSTANCE_GROUPS.name_member, name)
     INSTANCE_GROUPS.find(change.document, name)
 
 
-async def _fetch_status(cluster: ClusterRef, instance: str, group: hooks.Record) -> str:
+async def _fetch_status(cluster: ClusterRef, instance: str, group: ParameterGroup) -> str:
     """Return "pending-reboot" if a reboot of the instance would change a parameter of `group`, or else "in-sync"."""
     process_id = cluster.get_process_id(instance)
     if not group["deferred"] or cluster.directory.find_process(process_id) is None:
         return "in-sync"
     try:
-        pending = await cluster.call(process_id, "pending_parameters", timeout_s=_STATUS_TIMEOUT_S)
+        pending = await cluster.call(process_id, InstanceRpc.pending_parameters(), timeout_s=_STATUS_TIMEOUT_S)
     except ControlError as error:
         log.debug("%s did not report its pending parameters: %s", instance, error)
         return "applying"
@@ -87,7 +95,7 @@ async def _fetch_status(cluster: ClusterRef, instance: str, group: hooks.Record)
 
 
 async def _view_cluster(manager: Manager, cluster: ClusterRef, description: Params) -> None:
-    group = CLUSTER_GROUPS.list_groups(manager.document).get(CLUSTER_GROUPS.get_name(description))
+    group = CLUSTER_GROUPS.list_groups(manager.document).get(description["DBClusterParameterGroup"])
     if group is None or not group["deferred"]:
         return
     description["DBClusterMembers"] = [
@@ -97,7 +105,7 @@ async def _view_cluster(manager: Manager, cluster: ClusterRef, description: Para
 
 
 async def _view_instance(manager: Manager, cluster: ClusterRef, description: Params) -> None:
-    name = INSTANCE_GROUPS.get_name(description)
+    name = description["DBParameterGroups"][0]["DBParameterGroupName"]
     if (group := INSTANCE_GROUPS.list_groups(manager.document).get(name)) is not None:
         status = await _fetch_status(cluster, description["DBInstanceIdentifier"], group)
         description["DBParameterGroups"] = [{"DBParameterGroupName": name, "ParameterApplyStatus": status}]

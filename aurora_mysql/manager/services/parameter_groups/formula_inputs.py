@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
-from typing import Any
 
 from aurora_mysql.manager.services.parameter_groups.formulas import Inputs
 from aurora_mysql.manager.services.rds.classes import LOCAL, compute_resources
+from aurora_mysql.manager.tables.clusters import ClusterAttributes
 from aurora_mysql.util.system_memory import memory_bytes
 
 #: A volume has no fixed size, and the API reports 1 GiB, as Aurora does.
@@ -15,7 +14,7 @@ _STORAGE_BYTES = 1 << 30
 _DEFAULT_PORT = 3306
 
 
-def build_inputs(instance_class: str = LOCAL, cluster: Mapping[str, Any] | None = None) -> Inputs:
+def build_inputs(instance_class: str = LOCAL, cluster: ClusterAttributes | None = None) -> Inputs:
     """Return the inputs for an instance of the cluster with these attributes. LOCAL stands for the whole machine."""
     cluster = cluster or {}
     size = compute_resources(instance_class, cluster)

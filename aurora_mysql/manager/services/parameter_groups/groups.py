@@ -9,19 +9,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Literal
 
+from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.parameter_groups.definitions import format_value, has_formula, parse_value
 from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import FAMILIES, MYSQL_FAMILY
-from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP, Record
+from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP
+from aurora_mysql.manager.tables.clusters import InstanceAttributes, ParameterGroup
+from aurora_mysql.manager.tables.document import Document
 
 
-def build_record(description: str, family: str = MYSQL_FAMILY) -> Record:
+def build_record(description: str, family: str = MYSQL_FAMILY) -> ParameterGroup:
     return {"description": description, "family": family, "parameters": {}, "deferred": []}
 
 
@@ -29,7 +31,7 @@ def is_default_group(name: str) -> bool:
     return name.startswith("default.") and name.removeprefix("default.") in FAMILIES
 
 
-def _build_default(name: str) -> Record:
+def _build_default(name: str) -> ParameterGroup:
     family = name.removeprefix("default.")
     return build_record(f"Default parameter group for {family}", family)
 
@@ -40,15 +42,13 @@ class GroupKind:
 
     Attributes:
         noun: the word in the names of actions and members, such as "DBCluster" in CreateDBClusterParameterGroup.
-        users: the table of the resources that have a group of this kind.
-        get_name: returns the group's name from the attributes of such a resource.
+        list_users: returns, by the identifier of each cluster or instance, the name of its group.
     """
 
     noun: str
     arn_kind: str
-    table: str
-    users: str
-    get_name: Callable[[Mapping[str, Any]], str]
+    table: Literal["rds.cluster_parameter_groups", "rds.parameter_groups"]
+    list_users: Callable[[Document], dict[str, str]]
 
     @property
     def shape(self) -> str:
@@ -58,39 +58,38 @@ class GroupKind:
     def name_member(self) -> str:
         return f"{self.shape}Name"
 
-    def list_groups(self, document: Document) -> dict[str, Record]:
+    def list_groups(self, document: Document) -> dict[str, ParameterGroup]:
         """Return the groups. As in AWS, PostgreSQL's default ones are listed only while they are in use."""
-        names = [
-            DEFAULT_PARAMETER_GROUP,
-            *(self.get_name(user["attributes"]) for user in document[self.users].values()),
-        ]
+        names = [DEFAULT_PARAMETER_GROUP, *self.list_users(document).values()]
         return {name: _build_default(name) for name in names if is_default_group(name)} | document[self.table]
 
     def exists(self, document: Document, name: str) -> bool:
         return is_default_group(name) or name in document[self.table]
 
-    def find(self, document: Document, name: str, code: str = "DBParameterGroupNotFoundFault") -> Record:
+    def find(self, document: Document, name: str, code: str = "DBParameterGroupNotFoundFault") -> ParameterGroup:
         """Return a group's record. Raises ApiError with `code` if there is none."""
         if not self.exists(document, name):
             raise ApiError(code, f"{self.shape} {name[:300]} not found.", status=404)
         return _build_default(name) if is_default_group(name) else document[self.table][name]
 
 
-def _get_instance_group(attributes: Mapping[str, Any]) -> str:
-    return str(attributes["DBParameterGroups"][0]["DBParameterGroupName"])
+def get_instance_group(attributes: InstanceAttributes) -> str:
+    return attributes["DBParameterGroups"][0]["DBParameterGroupName"]
 
 
-CLUSTER_GROUPS = GroupKind(
-    "DBCluster",
-    "cluster-pg",
-    "rds.cluster_parameter_groups",
-    CLUSTERS,
-    lambda cluster: cluster["DBClusterParameterGroup"],
-)
-INSTANCE_GROUPS = GroupKind("DB", "pg", "rds.parameter_groups", INSTANCES, _get_instance_group)
+def _list_cluster_users(document: Document) -> dict[str, str]:
+    return {name: record["attributes"]["DBClusterParameterGroup"] for name, record in document[CLUSTERS].items()}
 
 
-def _add_cluster_group(document: Document, name: str, description: str, values: Mapping[str, Any]) -> None:
+def _list_instance_users(document: Document) -> dict[str, str]:
+    return {name: get_instance_group(record["attributes"]) for name, record in document[INSTANCES].items()}
+
+
+CLUSTER_GROUPS = GroupKind("DBCluster", "cluster-pg", "rds.cluster_parameter_groups", _list_cluster_users)
+INSTANCE_GROUPS = GroupKind("DB", "pg", "rds.parameter_groups", _list_instance_users)
+
+
+def _add_cluster_group(document: Document, name: str, description: str, values: Mapping[str, ParameterValue]) -> None:
     """Add a group with the `values` of variables. The text of a formula may stand for a value."""
     group = document[CLUSTER_GROUPS.table][name] = build_record(description)
     for variable, value in values.items():

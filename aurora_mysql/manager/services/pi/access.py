@@ -2,35 +2,46 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from aurora_mysql.load_history.summary import Histories, Selection, Summary
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
-from aurora_mysql.manager.services.logs.access import LogReader
+from aurora_mysql.manager.core.machine_requests import MachineRequest
+from aurora_mysql.manager.services.logs.access import LogReader, ReadRequest
 from aurora_mysql.manager.services.logs.local_reads import ClusterLogs
-from aurora_mysql.manager.services.pi.local_reads import READS
+from aurora_mysql.manager.services.pi.local_reads import READS, summarize
 
-#: The name of :func:`read_local_histories` in requests between managers.
-READ_HISTORIES = "read_load_histories"
+P = ParamSpec("P")
+R = TypeVar("R")
+
+READ_HISTORIES = MachineRequest[ReadRequest, Any]("read_load_histories")
 
 
 class _HistoryReader(LogReader):
     """A second reader, so that a long search of the logs doesn't delay a chart."""
 
 
-async def read_histories(manager: Manager, cluster: ClusterRef, read: str, **arguments: Any) -> list[Any]:
+async def read_histories(
+    manager: Manager,
+    cluster: ClusterRef,
+    read: Callable[Concatenate[Histories, P], R | None],
+    *_: P.args,
+    **arguments: P.kwargs,
+) -> list[R]:
     """Return the results of one of READS on the machines that answer, without any None. Raises ApiError."""
-    results = await manager.ask_all(READ_HISTORIES, [cluster.identifier, read, arguments])
+    name = next(name for name, function in READS.items() if function is read)
+    results = await READ_HISTORIES.ask_all(manager, (cluster.identifier, name, arguments))
     return [result for result in results if result is not None]
 
 
-async def read_local_histories(manager: Manager, request: list[Any]) -> Any:
+async def read_local_histories(manager: Manager, request: ReadRequest) -> object:
     identifier, read, arguments = request
     if (cluster := manager.clusters.get(identifier)) is None:
         return None
 
-    def run(logs: ClusterLogs) -> Any:
+    def run(logs: ClusterLogs) -> object:
         return READS[read](Histories(logs.directory.load_histories, logs.root), **arguments)
 
     return await manager.get_component(_HistoryReader).run(cluster, run, needs_key=True)
@@ -41,7 +52,7 @@ async def summarize_cluster(manager: Manager, cluster: ClusterRef, selection: Se
         Summary(selection.grid),
         selection._replace(instance=cluster.get_process_id(selection.instance)),
     )
-    for message in await read_histories(manager, cluster, "summarize", selection=list(selection)):
+    for message in await read_histories(manager, cluster, summarize, selection=selection):
         summary.add_message(message)
     summary.instances = set(map(cluster.get_instance_name, summary.instances))
     return summary

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import Final, TypeVar
 
 from aurora_mysql.cluster.state.managed_overrides import LOAD
-from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid
 from aurora_mysql.manager.core.clusters import INSTANCES, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.pi.access import READ_HISTORIES, read_histories, read_local_histories
 from aurora_mysql.manager.services.pi.dimensions import GROUPS, Grouping, check_filter
+from aurora_mysql.manager.services.pi.local_reads import find_example, read_keys, read_series
 from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
 
-SERVICE = Service("pi", machine_requests={READ_HISTORIES: read_local_histories})
+R = TypeVar("R")
+
+SERVICE = Service("pi")
+READ_HISTORIES.register(SERVICE, read_local_histories)
 
 _DAY_S = 86400
 _PERIODS_S = (1, 60, 300, 3600, _DAY_S)
@@ -31,9 +35,10 @@ _METRIC_TYPES = ("os", "db", "db.sql.stats", "db.sql_tokenized.stats")
 _TARGET = "ServiceType Identifier"
 
 
-def _derive_retention(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_retention(manager: Manager, cluster: ClusterRef) -> dict[str, float] | None:
     """Return the seconds for which each instance keeps its history. Its own period overrides the cluster's."""
-    member, periods_s = "PerformanceInsightsRetentionPeriod", {}
+    member: Final = "PerformanceInsightsRetentionPeriod"
+    periods_s: dict[str, float] = {}
     for record in list_instances(manager.document, cluster.identifier):
         days = record["attributes"].get(member) or cluster.attributes.get(member) or 0
         if days > 0:
@@ -41,7 +46,7 @@ def _derive_retention(manager: Manager, cluster: ClusterRef) -> Settings:
     return periods_s or None
 
 
-SERVICE.settings[LOAD] = _derive_retention
+SERVICE.add_settings(LOAD, _derive_retention)
 
 
 def _name_resource(call: Call) -> Iterator[str]:
@@ -64,16 +69,24 @@ def _find_instance(call: Call) -> tuple[ClusterRef, str]:
     raise InvalidParameter(f"No instance has the DbiResourceId {identifier[:100]!r}.")
 
 
-async def _read_instance(call: Call, read: str, **arguments: Any) -> Any:
+async def _read_instance(call: Call, read: Callable[[ClusterRef, str], Awaitable[list[R]]]) -> R:
+    """Call `read` with the requested instance's cluster and process id, and return the answer of its machine."""
     cluster, instance = _find_instance(call)
-    if not (
-        results := await read_histories(
-            call.manager, cluster, read, instance=cluster.get_process_id(instance), **arguments
-        )
-    ):
+    if not (results := await read(cluster, cluster.get_process_id(instance))):
         message = f"{instance} has no history yet, or its machine does not answer."
         raise ApiError("InternalServiceError", message, status=500)
     return results[0]
+
+
+async def _read_series(
+    call: Call, grid: Grid, wanted: Mapping[str, str], group: Grouping | None
+) -> list[tuple[dict[str, str] | None, list[float]]]:
+    return await _read_instance(
+        call,
+        lambda cluster, instance: read_histories(
+            call.manager, cluster, read_series, instance=instance, steps=grid, wanted=wanted, group=group
+        ),
+    )
 
 
 def _check_metric(name: str) -> None:
@@ -81,9 +94,7 @@ def _check_metric(name: str) -> None:
         raise InvalidParameter(f"The metrics are {', '.join(f'{metric}.avg' for metric in _METRICS)}.")
 
 
-def _parse_grouping(group: Mapping[str, Any] | None) -> Grouping | None:
-    if group is None:
-        return None
+def _parse_grouping(group: Params) -> Grouping:
     if group.get("Limit", 0) > _MAX_KEYS:
         raise InvalidParameter(f"Limit must be between 1 and {_MAX_KEYS}.")
     return Grouping.parse(group["Group"], group.get("Dimensions", ()), group.get("Limit", _DEFAULT_KEYS))
@@ -120,7 +131,9 @@ async def get_resource_metrics(call: Call) -> Params:
     alignment = params.get("PeriodAlignment", "END_TIME")
     if alignment not in ("START_TIME", "END_TIME"):
         raise InvalidParameter("PeriodAlignment must be START_TIME or END_TIME.")
-    queries = [(query, _parse_grouping(query.get("GroupBy"))) for query in params["MetricQueries"]]
+    queries = [
+        (query, _parse_grouping(query["GroupBy"]) if "GroupBy" in query else None) for query in params["MetricQueries"]
+    ]
     for query, _ in queries:
         _check_metric(query["Metric"])
         check_filter(query.get("Filter", {}))
@@ -130,8 +143,7 @@ async def get_resource_metrics(call: Call) -> Params:
     times_s = [time_s + grid.step_s * (alignment == "END_TIME") for time_s in grid.times_s]
     metrics = []
     for query, grouping in queries:
-        arguments = {"steps": list(grid), "wanted": query.get("Filter", {}), "group": grouping and list(grouping)}
-        for dimensions, values in await _read_instance(call, "read_series", **arguments):
+        for dimensions, values in await _read_series(call, grid, query.get("Filter", {}), grouping):
             points = [{"Timestamp": time_s, "Value": value} for time_s, value in zip(times_s, values, strict=True)]
             metrics.append({"Key": {"Metric": query["Metric"], "Dimensions": dimensions}, "DataPoints": points})
     return {**_describe_range(grid), "Identifier": params["Identifier"], "MetricList": metrics}
@@ -146,12 +158,22 @@ async def describe_dimension_keys(call: Call) -> Params:
     params, grid = call.params, _choose_grid(call.params, limits_points=False)
     _check_metric(params["Metric"])
     check_filter(wanted := params.get("Filter", {}))
-    group, partition = (_parse_grouping(params.get(name)) for name in ("GroupBy", "PartitionBy"))
-    groups = {"group": group and list(group), "partition": partition and list(partition)}
-    return {
-        **_describe_range(grid),
-        **await _read_instance(call, "read_keys", steps=list(grid), wanted=wanted, **groups),
-    }
+    group = _parse_grouping(params["GroupBy"])
+    partition = _parse_grouping(params["PartitionBy"]) if "PartitionBy" in params else None
+    keys = await _read_instance(
+        call,
+        lambda cluster, instance: read_histories(
+            call.manager,
+            cluster,
+            read_keys,
+            instance=instance,
+            steps=grid,
+            wanted=wanted,
+            group=group,
+            partition=partition,
+        ),
+    )
+    return {**_describe_range(grid), **keys}
 
 
 @SERVICE.action("GetDimensionKeyDetails", f"{_TARGET} Group GroupIdentifier RequestedDimensions", _name_resource)
@@ -159,7 +181,12 @@ async def get_dimension_key_details(call: Call) -> Params:
     params, dimension = call.params, "db.sql.statement"
     if params["Group"] != "db.sql" or not set(params.get("RequestedDimensions", ())) <= {"statement", dimension}:
         raise InvalidParameter(f"Only the group db.sql has details, in the dimension {dimension}.")
-    example = await _read_instance(call, "find_example", digest=params["GroupIdentifier"])
+    example = await _read_instance(
+        call,
+        lambda cluster, instance: read_histories(
+            call.manager, cluster, find_example, instance=instance, digest=params["GroupIdentifier"]
+        ),
+    )
     status = "AVAILABLE" if example else "UNAVAILABLE"
     return {"Dimensions": [{"Dimension": dimension, "Value": example or None, "Status": status}]}
 

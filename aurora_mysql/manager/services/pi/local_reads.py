@@ -10,20 +10,24 @@ import sqlite3
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
 
+from aurora_mysql.cluster.process.supervisor_rpc import SelectionFields
 from aurora_mysql.load_history.history_file import HOUR, MINUTE, SECOND
 from aurora_mysql.load_history.model import Period, rank
 from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid, Histories, Selection, SummaryMessage
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.pi.dimensions import Grouping, apply_filter
 
 #: How far back each resolution is searched for a statement. A longer period describes fewer of the rare ones.
 _SEARCHED_S = {SECOND: HOUR, MINUTE: 24 * HOUR, HOUR: MAX_RETENTION_S}
 
 
-def summarize(histories: Histories, selection: Sequence[Any]) -> SummaryMessage:
+#: A :class:`Grouping` as it is sent between managers.
+GroupingFields = tuple[str, Sequence[str], int]
+
+
+def summarize(histories: Histories, *, selection: SelectionFields) -> SummaryMessage:
     return histories.summarize(Selection(*selection)).to_message()
 
 
@@ -50,7 +54,12 @@ def _find_top(total: Period, grouping: Grouping) -> dict[str, tuple[dict[str, st
 
 
 def read_series(
-    histories: Histories, instance: str, steps: Sequence[int], wanted: Mapping[str, str], group: Sequence[Any] | None
+    histories: Histories,
+    *,
+    instance: str,
+    steps: Sequence[int],
+    wanted: Mapping[str, str],
+    group: GroupingFields | None,
 ) -> list[tuple[dict[str, str] | None, list[float]]] | None:
     """Return the points of all load, and then the dimensions and the points of each of the group's largest members."""
     if instance not in histories.list_instances():
@@ -69,11 +78,12 @@ def read_series(
 
 def read_keys(
     histories: Histories,
+    *,
     instance: str,
     steps: Sequence[int],
     wanted: Mapping[str, str],
-    group: Sequence[Any],
-    partition: Sequence[Any] | None,
+    group: GroupingFields,
+    partition: GroupingFields | None,
 ) -> Params | None:
     """Return `Keys` and `PartitionKeys` of DescribeDimensionKeys."""
     if instance not in histories.list_instances():
@@ -94,7 +104,7 @@ def read_keys(
     return {"Keys": keys, "PartitionKeys": [{"Dimensions": names} for names, _ in parts.values()]}
 
 
-def find_example(histories: Histories, instance: str, digest: str) -> str | None:
+def find_example(histories: Histories, *, instance: str, digest: str) -> str | None:
     """Return the latest example of a digest, or '' if the history has none."""
     if instance not in histories.list_instances():
         return None
@@ -112,7 +122,7 @@ def find_example(histories: Histories, instance: str, digest: str) -> str | None
     return ""
 
 
-READS: dict[str, Callable[..., Any]] = {
+READS: dict[str, Callable[..., object]] = {
     "summarize": summarize,
     "read_series": read_series,
     "read_keys": read_keys,

@@ -11,22 +11,23 @@ from __future__ import annotations
 
 import itertools
 import random
-from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv4Network
-from typing import Any
+from typing import Final
 
 from aurora_mysql.cluster.state.instance_list import check_free, free_port
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.ec2.vpc import LOOPBACK_NETWORK, require_open_network
+from aurora_mysql.manager.tables.clusters import ClusterAttributes
+from aurora_mysql.manager.tables.document import Document
 
-#: By identifier, the members of DBClusterEndpoint that are not derived.
-CUSTOM_ENDPOINTS = "rds.custom_endpoints"
+#: By identifier.
+CUSTOM_ENDPOINTS: Final = "rds.custom_endpoints"
 #: By "KIND:NAME", the addresses that a deleted or renamed resource had, oldest first.
-_RELEASED, _MAX_RELEASED = "rds.released_addresses", 500
+_RELEASED: Final = "rds.released_addresses"
+_MAX_RELEASED = 500
 
 #: The last number of each address in a loopback network.
 CLUSTER_HOST, READER_HOST, ROUTING_HOST = 1, 2, 3
@@ -36,7 +37,7 @@ _NETWORKS = range(1, 255)
 _UNUSED_ADDRESS = "127.0.255.254"
 
 
-def is_open(cluster: Mapping[str, Any]) -> bool:
+def is_open(cluster: ClusterAttributes) -> bool:
     """Return whether other machines can reach the cluster with these attributes."""
     return "RoutingEndpoint" in cluster
 
@@ -46,8 +47,8 @@ def format_address(endpoint: str, host: int) -> str:
     return f"{endpoint.rpartition('.')[0]}.{host}"
 
 
-def get_routing_address(cluster: Mapping[str, Any]) -> str:
-    return str(cluster.get("RoutingEndpoint") or format_address(cluster["Endpoint"], ROUTING_HOST))
+def get_routing_address(cluster: ClusterAttributes) -> str:
+    return cluster.get("RoutingEndpoint") or format_address(cluster["Endpoint"], ROUTING_HOST)
 
 
 def is_port_free(port: int, address: str = _UNUSED_ADDRESS) -> bool:
@@ -80,7 +81,7 @@ def release(document: Document, kind: str, name: str, addresses: list[str]) -> N
     document[_RELEASED] = dict([*others, (f"{kind}:{name}", addresses)][-_MAX_RELEASED:])
 
 
-def release_cluster(document: Document, cluster: Mapping[str, Any]) -> None:
+def release_cluster(document: Document, cluster: ClusterAttributes) -> None:
     release(document, "cluster", cluster["DBClusterIdentifier"], _list_cluster_addresses(cluster))
 
 
@@ -90,11 +91,11 @@ def has_released_addresses(document: Document, cluster_name: str) -> bool:
 
 def choose_cluster_addresses(
     manager: Manager, document: Document, name: str, port: int, *, opens: bool, is_rename: bool = False
-) -> dict[str, str]:
+) -> ClusterAttributes:
     """Return the attributes with the addresses of the cluster `name`. Raises ApiError."""
     if opens:
-        addresses = _take_open(manager, document, f"cluster:{name}", 3)
-        return dict(zip(("Endpoint", "ReaderEndpoint", "RoutingEndpoint"), addresses, strict=True))
+        writer, reader, routing = _take_open(manager, document, f"cluster:{name}", 3)
+        return {"Endpoint": writer, "ReaderEndpoint": reader, "RoutingEndpoint": routing}
     # The cluster that has just given up the name may still be listening.
     released = _take_released(document, f"cluster:{name}", LOOPBACK_NETWORK)
     is_usable = released and (is_rename or is_port_free(port, released[0]))
@@ -103,7 +104,7 @@ def choose_cluster_addresses(
 
 
 def choose_instance_address(
-    manager: Manager, document: Document, cluster: Mapping[str, Any], name: str, *, is_rename: bool = False
+    manager: Manager, document: Document, cluster: ClusterAttributes, name: str, *, is_rename: bool = False
 ) -> str:
     """Return the address of the instance `name` of the cluster with these attributes. Raises ApiError."""
     if is_open(cluster):
@@ -112,7 +113,7 @@ def choose_instance_address(
     return (_take_released(document, f"db:{name}", network) or _list_free(document, cluster, INSTANCE_HOSTS))[0]
 
 
-def choose_custom_address(manager: Manager, document: Document, cluster: Mapping[str, Any], name: str) -> str:
+def choose_custom_address(manager: Manager, document: Document, cluster: ClusterAttributes, name: str) -> str:
     """Return the address of the custom endpoint `name` of the cluster with these attributes. Raises ApiError."""
     if is_open(cluster):
         return _take_open(manager, document, f"cluster-endpoint:{name}", 1)[0]
@@ -130,7 +131,7 @@ def choose_custom_address(manager: Manager, document: Document, cluster: Mapping
     )
 
 
-def _list_cluster_addresses(cluster: Mapping[str, Any]) -> list[str]:
+def _list_cluster_addresses(cluster: ClusterAttributes) -> list[str]:
     return [cluster["Endpoint"], cluster["ReaderEndpoint"], get_routing_address(cluster)]
 
 
@@ -154,7 +155,7 @@ def _take_released(document: Document, key: str, network: IPv4Network) -> list[s
     return addresses
 
 
-def _list_free(document: Document, cluster: Mapping[str, Any], hosts: range) -> list[str]:
+def _list_free(document: Document, cluster: ClusterAttributes, hosts: range) -> list[str]:
     """Return the free addresses in a cluster's loopback network. Those that a name has had come last."""
     used, released = _list_used(document), set(_list_released(document))
     free = (address for host in hosts if (address := format_address(cluster["Endpoint"], host)) not in used)

@@ -6,19 +6,20 @@ A restored cluster or a clone has such guards, and so has a cluster whose manage
 from __future__ import annotations
 
 from aurora_mysql.cluster.state.guards import Guards
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.ec2.groups import add_group
 from aurora_mysql.manager.services.ec2.resources import generate_id
 from aurora_mysql.manager.services.ec2.rule_actions import MAX_RULES_PER_GROUP
 from aurora_mysql.manager.services.ec2.rules import parse_rule
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.tables.clusters import ClusterRecord
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.network import SecurityGroupRule
 from aurora_mysql.network.firewall import Rule
 
 _DESCRIPTION = "Inherited from the cluster's source"
 
 
-def adopt_guards(document: Document, cluster: Record, guards: Guards) -> None:
+def adopt_guards(document: Document, cluster: ClusterRecord, guards: Guards) -> None:
     """Create groups with `guards` and attach them to the cluster, inside a `store.change()`."""
     attributes = cluster["attributes"]
     name = f"inherited-{attributes['DbClusterResourceId'][-8:].lower()}"
@@ -35,7 +36,7 @@ def adopt_guards(document: Document, cluster: Record, guards: Guards) -> None:
         attributes["LocalWriteForwardingStatus"] = "enabled"
 
 
-def _build_rule(rule: Rule) -> Record:
+def _build_rule(rule: Rule) -> SecurityGroupRule:
     network, first, last = rule
     source = {"CidrIpv6" if ":" in network else "CidrIpv4": network}
     parsed = parse_rule({"IpProtocol": "tcp", "FromPort": first, "ToPort": last, **source})

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from typing import Any
 
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds.engines import (
     ENGINES,
     MYSQL,
@@ -17,26 +15,19 @@ from aurora_mysql.manager.services.rds.engines import (
     get_family,
     is_version,
 )
-from aurora_mysql.manager.services.rds.time_windows import DEFAULTS, MAINTENANCE_WINDOW
+from aurora_mysql.manager.services.rds.time_windows import BACKUP_WINDOW, DEFAULTS, MAINTENANCE_WINDOW
+from aurora_mysql.manager.tables.clusters import (
+    ClusterAttributes,
+    ClusterOptions,
+    InstanceAttributes,
+    InstanceOptions,
+    ParameterGroupMembership,
+)
+from aurora_mysql.manager.tables.document import list_fields, select_fields
 
 LOG_TYPES = ("audit", "error", "general", "slowquery")
 MAX_TEXT_CHARS = 255
 
-#: The parameters of both clusters and instances that are stored as given.
-_RECORDED = "PreferredMaintenanceWindow AutoMinorVersionUpgrade MonitoringInterval MonitoringRoleArn"
-_RECORDED += " PerformanceInsightsRetentionPeriod PerformanceInsightsKMSKeyId DatabaseInsightsMode"
-_CLUSTER_COPIED = f"{_RECORDED} PreferredBackupWindow StorageType EngineLifecycleSupport NetworkType EngineVersion"
-_CLUSTER_COPIED += " BackupRetentionPeriod BacktrackWindow DeletionProtection CopyTagsToSnapshot"
-_INSTANCE_COPIED = f"{_RECORDED} PubliclyAccessible CACertificateIdentifier CopyTagsToSnapshot PromotionTier"
-#: By parameter, the attribute.
-_CLUSTER_MEMBERS = {name: name for name in _CLUSTER_COPIED.split()} | {
-    "EnableIAMDatabaseAuthentication": "IAMDatabaseAuthenticationEnabled",
-    "EnableHttpEndpoint": "HttpEndpointEnabled",
-    "EnablePerformanceInsights": "PerformanceInsightsEnabled",
-}
-_INSTANCE_MEMBERS = {name: name for name in _INSTANCE_COPIED.split()} | {
-    "EnablePerformanceInsights": "PerformanceInsightsEnabled"
-}
 _RANGES = {
     "Port": (1150, 65535),
     "BackupRetentionPeriod": (1, 35),
@@ -47,10 +38,14 @@ _CHOICES = {"Engine": ENGINES, "EngineMode": ("provisioned",), "NetworkType": ("
 
 #: For the `accepts` of actions.
 CLUSTER_PARAMETERS = (
-    f"{' '.join(_CLUSTER_MEMBERS)} DBClusterIdentifier Port EngineMode DBClusterParameterGroupName VpcSecurityGroupIds"
+    f"{' '.join(list_fields(ClusterOptions))} DBClusterIdentifier Port EngineMode DBClusterParameterGroupName"
+    " VpcSecurityGroupIds EnableIAMDatabaseAuthentication EnableHttpEndpoint EnablePerformanceInsights"
     " EnableLocalWriteForwarding ServerlessV2ScalingConfiguration ManageMasterUserPassword MasterUserSecretKmsKeyId"
 )
-INSTANCE_PARAMETERS = f"{' '.join(_INSTANCE_MEMBERS)} DBInstanceIdentifier DBInstanceClass DBParameterGroupName"
+INSTANCE_PARAMETERS = (
+    f"{' '.join(list_fields(InstanceOptions))} DBInstanceIdentifier DBInstanceClass DBParameterGroupName"
+    " EnablePerformanceInsights"
+)
 
 
 def check_values(params: Params) -> None:
@@ -65,20 +60,19 @@ def check_values(params: Params) -> None:
             raise InvalidParameter(f"{name} must have at most {MAX_TEXT_CHARS} printable characters.")
 
 
-def _check_engine(attributes: dict[str, Any], params: Params) -> None:
-    engine = attributes["Engine"]
+def _check_engine(engine: str, params: Params) -> None:
     if params.get("Engine", engine) != engine:
         raise ApiError("InvalidParameterCombination", f"Engine must be that of the cluster, {engine}.")
     if "EngineVersion" in params and not is_version(engine, params["EngineVersion"]):
         raise InvalidParameter(f"EngineVersion must be a version of {engine}, such as {find_default_version(engine)}.")
 
 
-def check_http_endpoint(attributes: dict[str, Any]) -> None:
+def check_http_endpoint(attributes: ClusterAttributes) -> None:
     if attributes["HttpEndpointEnabled"] and attributes["Engine"] == POSTGRESQL:
         raise InvalidParameter(f"The Data API runs only MySQL's SQL, so {POSTGRESQL} doesn't have it.")
 
 
-def name_default_group(cluster: Mapping[str, Any]) -> str:
+def name_default_group(cluster: ClusterAttributes) -> str:
     """Return the default parameter group of the cluster with these attributes, and of its instances."""
     return f"default.{get_family(cluster['Engine'], cluster['EngineVersion'])}"
 
@@ -89,17 +83,18 @@ def check_password(password: str) -> str:
     return password
 
 
-def build_cluster_defaults(engine: str = MYSQL, version: str = "") -> dict[str, Any]:
+def build_cluster_defaults(engine: str = MYSQL, version: str = "") -> ClusterAttributes:
     """Raises InvalidParameter if the engine is not available."""
     installed = find_default_version(engine)
-    identity = {"Engine": engine, "EngineVersion": version or installed}
+    identity: ClusterAttributes = {"Engine": engine, "EngineVersion": version or installed}
     return {
         **identity,
         "EngineMode": "provisioned",
         "AllocatedStorage": 1,
         "BackupRetentionPeriod": 1,
         "BacktrackWindow": 0,
-        **DEFAULTS,
+        BACKUP_WINDOW: DEFAULTS[BACKUP_WINDOW],
+        MAINTENANCE_WINDOW: DEFAULTS[MAINTENANCE_WINDOW],
         "DBClusterParameterGroup": name_default_group(identity),
         "DBSubnetGroup": "default",
         "VpcSecurityGroups": [],
@@ -118,7 +113,7 @@ def build_cluster_defaults(engine: str = MYSQL, version: str = "") -> dict[str, 
     }
 
 
-def build_instance_defaults(cluster: Mapping[str, Any]) -> dict[str, Any]:
+def build_instance_defaults(cluster: ClusterAttributes) -> InstanceAttributes:
     return {
         "Engine": cluster["Engine"],
         "PromotionTier": 1,
@@ -132,11 +127,17 @@ def build_instance_defaults(cluster: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def apply_cluster_parameters(attributes: dict[str, Any], params: Params) -> None:
+def apply_cluster_parameters(attributes: ClusterAttributes, params: Params) -> None:
     """Set the attributes that `params` gives. Raises InvalidParameter."""
     check_values(params)
-    _check_engine(attributes, params)
-    attributes.update({member: params[name] for name, member in _CLUSTER_MEMBERS.items() if name in params})
+    _check_engine(attributes["Engine"], params)
+    attributes |= {**attributes, **select_fields(ClusterOptions, params)}
+    if "EnableIAMDatabaseAuthentication" in params:
+        attributes["IAMDatabaseAuthenticationEnabled"] = params["EnableIAMDatabaseAuthentication"]
+    if "EnableHttpEndpoint" in params:
+        attributes["HttpEndpointEnabled"] = params["EnableHttpEndpoint"]
+    if "EnablePerformanceInsights" in params:
+        attributes["PerformanceInsightsEnabled"] = params["EnablePerformanceInsights"]
     if attributes["EngineVersion"] == "8.0":
         attributes["EngineVersion"] = MYSQL_VERSION
     check_http_endpoint(attributes)
@@ -160,20 +161,22 @@ def apply_cluster_parameters(attributes: dict[str, Any], params: Params) -> None
     _apply_log_exports(attributes, params)
 
 
-def apply_instance_parameters(attributes: dict[str, Any], params: Params) -> None:
+def apply_instance_parameters(attributes: InstanceAttributes, params: Params) -> None:
     """Set the attributes that `params` gives, except for the class. Raises InvalidParameter."""
     check_values(params)
-    _check_engine(attributes, params)
-    attributes.update({member: params[name] for name, member in _INSTANCE_MEMBERS.items() if name in params})
+    _check_engine(attributes["Engine"], params)
+    attributes |= {**attributes, **select_fields(InstanceOptions, params)}
+    if "EnablePerformanceInsights" in params:
+        attributes["PerformanceInsightsEnabled"] = params["EnablePerformanceInsights"]
     if group := params.get("DBParameterGroupName"):
         attributes["DBParameterGroups"] = _describe_parameter_group(group.lower())
 
 
-def _describe_parameter_group(name: str) -> list[dict[str, str]]:
+def _describe_parameter_group(name: str) -> list[ParameterGroupMembership]:
     return [{"DBParameterGroupName": name, "ParameterApplyStatus": "in-sync"}]
 
 
-def _apply_log_exports(attributes: dict[str, Any], params: Params) -> None:
+def _apply_log_exports(attributes: ClusterAttributes, params: Params) -> None:
     change = params.get("CloudwatchLogsExportConfiguration", {})
     added = [*params.get("EnableCloudwatchLogsExports", ()), *change.get("EnableLogTypes", ())]
     if not set(added) <= set(LOG_TYPES):

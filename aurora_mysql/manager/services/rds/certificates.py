@@ -15,10 +15,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from aurora_mysql.cluster.process.issued_certificate import SETTINGS_NAME
-from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import paginate
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import is_open
@@ -42,7 +42,7 @@ def _name_certificate(manager: Manager, cluster: ClusterRef) -> str:
     return f"generated-{cluster.resource_id.lower()}"
 
 
-def _derive_issued_certificate(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_issued_certificate(manager: Manager, cluster: ClusterRef) -> dict[str, str] | None:
     if (naming := find_naming(manager)) is None or _name_certificate(manager, cluster) != _AUTHORITY:
         return None
     return dataclasses.asdict(issue_certificate(manager, cluster, naming))

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Mapping
-from typing import Any
 
+from aurora_mysql.cluster.state.managed_overrides import InstanceSize
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.tables.clusters import ClusterAttributes
 from aurora_mysql.util.system_memory import memory_bytes
 
 SERVERLESS = "db.serverless"
@@ -40,7 +40,7 @@ _SIZES = {f"db.{name}": (gib, 2) for name, gib in _BURSTABLE_GIB.items()} | {
 CLASS_NAMES = (*_SIZES, SERVERLESS, LOCAL)
 
 
-def check_class(name: str, cluster: Mapping[str, Any]) -> None:
+def check_class(name: str, cluster: ClusterAttributes) -> None:
     """Raise InvalidParameter unless an instance of the cluster with these attributes can have the class."""
     if name not in CLASS_NAMES:
         raise InvalidParameter("DBInstanceClass is unknown. DescribeOrderableDBInstanceOptions lists the classes.")
@@ -48,7 +48,7 @@ def check_class(name: str, cluster: Mapping[str, Any]) -> None:
         raise InvalidParameter(f"Set the cluster's ServerlessV2ScalingConfiguration before you use {SERVERLESS}.")
 
 
-def compute_resources(name: str, cluster: Mapping[str, Any]) -> dict[str, int] | None:
+def compute_resources(name: str, cluster: ClusterAttributes) -> InstanceSize | None:
     """Return the `memory_bytes` and `threads` of a class, at most what the machine has, or None for LOCAL."""
     if name == LOCAL:
         return None

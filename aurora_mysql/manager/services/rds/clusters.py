@@ -7,14 +7,14 @@ import re
 from contextlib import nullcontext
 from dataclasses import replace
 
-from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
-from aurora_mysql.cluster.state.identity import IDENTITY
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.auto_pause import PAUSE_SETTINGS
+from aurora_mysql.cluster.state.identity import IDENTITY, IdentitySettings
+from aurora_mysql.cluster.state.managed_overrides import BACKUP, BackupWindows
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.addresses import is_port_free
 from aurora_mysql.manager.services.rds.attributes import (
@@ -37,6 +37,8 @@ from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS
 from aurora_mysql.manager.services.rds.observer import Observer, find_writer, list_serving_readers
 from aurora_mysql.manager.services.rds.renames import NameLocks, build_identity, check_cluster_name, rename_cluster
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document, select_fields
 
 SERVICE = Service("rds")
 
@@ -51,32 +53,36 @@ _FILTERS = {
 }
 
 
-def _derive_backup_settings(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_backup_settings(manager: Manager, cluster: ClusterRef) -> BackupWindows | None:
     if cluster.is_home:
         record = manager.document[CLUSTERS][cluster.identifier]
-        return record["configured_backup"] | record["backup"] if "backup" in record else None
+        return (
+            select_fields(BackupWindows, record["configured_backup"] | record["backup"]) if "backup" in record else None
+        )
     retention_s = cluster.attributes["BackupRetentionPeriod"] * DAY_S
     return {"retention_s": retention_s, "backtrack_window_s": cluster.attributes["BacktrackWindow"]}
 
 
-def _derive_identity(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_identity(manager: Manager, cluster: ClusterRef) -> IdentitySettings | None:
     return None if cluster.is_home else build_identity(manager.document, cluster).to_settings()
 
 
-SERVICE.settings |= {"backup": _derive_backup_settings, IDENTITY: _derive_identity, AUTO_PAUSE: derive_settings}
+SERVICE.add_settings(BACKUP, _derive_backup_settings)
+SERVICE.add_settings(IDENTITY, _derive_identity)
+SERVICE.add_settings(PAUSE_SETTINGS, derive_settings)
 hooks.CLUSTER_CHECKS.append(note_auto_pause)
 hooks.CLUSTER_STEPS.append(report_pauses)
 
 
-async def _respond(call: Call, document: Document, record: hooks.Record) -> Params:
+async def _respond(call: Call, document: Document, record: ClusterRecord) -> Params:
     return {"DBCluster": (await describe_clusters(call.manager, document, [record]))[0]}
 
 
-def _find(call: Call, document: Document) -> hooks.Record:
+def _find(call: Call, document: Document) -> ClusterRecord:
     return records.find_cluster(call.manager, document, call.params["DBClusterIdentifier"])
 
 
-def _refuse_home(record: hooks.Record, advice: str) -> None:
+def _refuse_home(record: ClusterRecord, advice: str) -> None:
     if record["is_home"]:
         raise ApiError(_INVALID_STATE, f"The manager runs in this cluster's data directory. {advice}")
 
@@ -128,7 +134,7 @@ async def modify_db_cluster(call: Call) -> Params:
     manager, seen = call.manager, _find(call, call.manager.document)
     resource_id, may_rename = (
         seen["attributes"]["DbClusterResourceId"],
-        _NEW_NAME in call.params | seen.get("pending", {}),
+        _NEW_NAME in call.params or _NEW_NAME in seen.get("pending", ()),
     )
     async with (
         manager.get_component(NameLocks).hold(resource_id) if may_rename else nullcontext(),
@@ -150,7 +156,7 @@ async def modify_db_cluster(call: Call) -> Params:
     return await _respond(call, document, record)
 
 
-def _set_instance_groups(call: Call, document: Document, record: hooks.Record) -> None:
+def _set_instance_groups(call: Call, document: Document, record: ClusterRecord) -> None:
     """Give all instances the parameter group of a major upgrade. As in AWS, this doesn't wait for the upgrade."""
     engine, current = record["attributes"]["Engine"], record["attributes"]["EngineVersion"]
     if get_family(engine, call.params.get("EngineVersion", current)) == get_family(engine, current):
@@ -164,8 +170,8 @@ def _set_instance_groups(call: Call, document: Document, record: hooks.Record) -
             check(hooks.Change(replace(call, params=call.params | params), document, instance, params))
 
 
-def _apply_changes(call: Call, document: Document, record: hooks.Record, params: Params) -> None:
-    attributes, before = record["attributes"], dict(record["attributes"])
+def _apply_changes(call: Call, document: Document, record: ClusterRecord, params: Params) -> None:
+    attributes, before = record["attributes"], record["attributes"].copy()
     apply_cluster_parameters(attributes, params)
     instances = records.list_instances(document, attributes["DBClusterIdentifier"])
     if params.get("Port", attributes["Port"]) != attributes["Port"]:
@@ -185,7 +191,7 @@ def _apply_changes(call: Call, document: Document, record: hooks.Record, params:
         record_event(document, "db-cluster", name, ["configuration change"], message)
 
 
-def _change_port(record: hooks.Record, instances: list[hooks.Record], port: int) -> None:
+def _change_port(record: ClusterRecord, instances: list[InstanceRecord], port: int) -> None:
     _refuse_home(record, "Change its port in its configuration file.")
     if port == record["attributes"].get("MysqlPort") or not is_port_free(port, record["attributes"]["Endpoint"]):
         raise InvalidParameter(f"Another program listens on port {port}.")
@@ -197,7 +203,7 @@ def _change_port(record: hooks.Record, instances: list[hooks.Record], port: int)
     records.queue_operation(record, records.AWAIT_RESTART)
 
 
-def _keep_backup_windows(record: hooks.Record, params: Params) -> None:
+def _keep_backup_windows(record: ClusterRecord, params: Params) -> None:
     """Make the windows that a request sets take precedence over the home cluster's configuration."""
     if "BackupRetentionPeriod" in params:
         record.setdefault("backup", {})["retention_s"] = params["BackupRetentionPeriod"] * DAY_S
@@ -217,7 +223,7 @@ async def delete_db_cluster(call: Call) -> Params:
     return await _respond(call, document, record)
 
 
-def mark_for_deletion(call: Call, document: Document, record: hooks.Record, params: Params) -> None:
+def mark_for_deletion(call: Call, document: Document, record: ClusterRecord, params: Params) -> None:
     """Apply the parameters of DeleteDBCluster inside a `store.change()`. Raises ApiError."""
     name = record["attributes"]["DBClusterIdentifier"]
     _refuse_home(record, "The API can't delete it.")

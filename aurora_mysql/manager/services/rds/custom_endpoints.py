@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import secrets
+from typing import Final, Literal
 
 from aurora_mysql.cluster.state.config import connect_address
-from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, INSTANCE_ADDRESSES
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, INSTANCE_ADDRESSES, CustomEndpoint
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import SortKey, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import (
@@ -38,12 +38,16 @@ from aurora_mysql.manager.services.rds.records import (
     require_status,
 )
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.clusters import ClusterAttributes, ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.network import ClusterEndpoint
 
 SERVICE = Service("rds")
 
-_KIND, _NAME = "cluster-endpoint", "DBClusterEndpointIdentifier"
+_KIND = "cluster-endpoint"
+_NAME: Final = "DBClusterEndpointIdentifier"
 _RESOURCE = find_resources(_KIND, _NAME)
-MEMBER_LISTS = ("StaticMembers", "ExcludedMembers")
+MEMBER_LISTS: tuple[Literal["StaticMembers", "ExcludedMembers"], ...] = ("StaticMembers", "ExcludedMembers")
 _CHANGEABLE = f"{_NAME} EndpointType {' '.join(MEMBER_LISTS)}"
 #: By the cluster's status. An endpoint's own changes are complete when the request is answered.
 _STATUSES = {"creating": "creating", "deleting": "deleting", "stopped": "inactive", "failed": "inactive"}
@@ -56,25 +60,25 @@ _FILTERS = {
 }
 
 
-def list_custom_endpoints(document: Document, cluster: str) -> list[Params]:
+def list_custom_endpoints(document: Document, cluster: str) -> list[ClusterEndpoint]:
     return [endpoint for endpoint in document[CUSTOM_ENDPOINTS].values() if endpoint["DBClusterIdentifier"] == cluster]
 
 
-def _find_endpoint(call: Call, document: Document) -> Params:
-    endpoint: Params | None = document[CUSTOM_ENDPOINTS].get(resolve_name(call.manager, _KIND, call.params[_NAME]))
+def _find_endpoint(call: Call, document: Document) -> ClusterEndpoint:
+    endpoint = document[CUSTOM_ENDPOINTS].get(resolve_name(call.manager, _KIND, call.params[_NAME]))
     if endpoint is None:
         raise ApiError("DBClusterEndpointNotFoundFault", f"DBClusterEndpoint {call.params[_NAME][:200]} not found.")
     return endpoint
 
 
-def _describe(manager: Manager, document: Document, endpoint: Params) -> Params:
+def _describe(manager: Manager, document: Document, endpoint: ClusterEndpoint) -> Params:
     status = find_cluster(manager, document, endpoint["DBClusterIdentifier"])["attributes"]["Status"]
     arn = format_arn(manager, _KIND, endpoint[_NAME]) if _NAME in endpoint else None
     endpoint = endpoint | {"Endpoint": choose_endpoint_host(manager, endpoint)}
     return {**endpoint, "Status": _STATUSES.get(status, "available"), "DBClusterEndpointArn": arn}
 
 
-def _apply_parameters(call: Call, document: Document, endpoint: Params) -> None:
+def _apply_parameters(call: Call, document: Document, endpoint: ClusterEndpoint) -> None:
     params, cluster = call.params, endpoint["DBClusterIdentifier"]
     endpoint["CustomEndpointType"] = (params.get("EndpointType") or endpoint.get("CustomEndpointType", "")).upper()
     if endpoint["CustomEndpointType"] not in ("READER", "ANY"):
@@ -90,7 +94,7 @@ def _apply_parameters(call: Call, document: Document, endpoint: Params) -> None:
             endpoint[member] = list(dict.fromkeys(instance["DBInstanceIdentifier"] for instance in instances))
 
 
-def _choose_address(manager: Manager, document: Document, cluster: Params, name: str) -> str:
+def _choose_address(manager: Manager, document: Document, cluster: ClusterAttributes, name: str) -> str:
     if (count := len(list_custom_endpoints(document, cluster["DBClusterIdentifier"]))) >= len(CUSTOM_HOSTS):
         raise ApiError("DBClusterEndpointQuotaExceededFault", f"A cluster has at most {count} custom endpoints.")
     return choose_custom_address(manager, document, cluster, name)
@@ -108,14 +112,16 @@ async def create_endpoint(call: Call) -> Params:
         require_status(record, "available", "creating")
         if name in document[CUSTOM_ENDPOINTS]:
             raise ApiError("DBClusterEndpointAlreadyExistsFault", f"DBClusterEndpoint {name} already exists.")
-        endpoint = document[CUSTOM_ENDPOINTS][name] = {
+        endpoint: ClusterEndpoint = {
             _NAME: name,
             "DBClusterIdentifier": record["attributes"]["DBClusterIdentifier"],
             "DBClusterEndpointResourceIdentifier": f"cluster-endpoint-{secrets.token_hex(13).upper()}",
             "Endpoint": _choose_address(manager, document, record["attributes"], name),
             "EndpointType": "CUSTOM",
-            **{member: [] for member in MEMBER_LISTS},
+            "StaticMembers": [],
+            "ExcludedMembers": [],
         }
+        document[CUSTOM_ENDPOINTS][name] = endpoint
         _apply_parameters(call, document, endpoint)
         add_initial_tags(call, document, format_arn(manager, _KIND, name), call.params)
     return _describe(manager, document, endpoint)
@@ -137,13 +143,13 @@ async def delete_endpoint(call: Call) -> Params:
     return {**_describe(call.manager, document, endpoint), "Status": "deleting"}
 
 
-def _remove_endpoint(manager: Manager, document: Document, endpoint: Params) -> None:
+def _remove_endpoint(manager: Manager, document: Document, endpoint: ClusterEndpoint) -> None:
     del document[CUSTOM_ENDPOINTS][endpoint[_NAME]]
     release(document, _KIND, endpoint[_NAME], [endpoint["Endpoint"]])
     remove_tags(document, format_arn(manager, _KIND, endpoint[_NAME]))
 
 
-def _list_endpoints(manager: Manager, cluster: ClusterRef) -> list[Params]:
+def _list_endpoints(manager: Manager, cluster: ClusterRef) -> list[ClusterEndpoint]:
     attributes = cluster.attributes
     hosts = {"WRITER": attributes["Endpoint"], "READER": attributes["ReaderEndpoint"]}
     if not cluster.is_home and attributes["Engine"] == MYSQL:
@@ -151,7 +157,7 @@ def _list_endpoints(manager: Manager, cluster: ClusterRef) -> list[Params]:
     elif cluster.is_home and manager.config.routing:
         hosts["ROUTING"] = connect_address(manager.config.routing_host)
     built_in = (
-        {"DBClusterIdentifier": cluster.identifier, "EndpointType": kind, "Endpoint": host}
+        ClusterEndpoint(DBClusterIdentifier=cluster.identifier, EndpointType=kind, Endpoint=host)
         for kind, host in hosts.items()
     )
     return [*built_in, *list_custom_endpoints(manager.document, cluster.identifier)]
@@ -187,8 +193,8 @@ async def describe_endpoints(call: Call) -> Params:
     return paginate(params, "DBClusterEndpoints", views, build_key)
 
 
-def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:
-    listeners = {
+def _derive_listeners(manager: Manager, cluster: ClusterRef) -> dict[str, CustomEndpoint] | None:
+    listeners: dict[str, CustomEndpoint] = {
         endpoint[_NAME]: {
             "host": endpoint["Endpoint"],
             "port": cluster.attributes["Port"],
@@ -204,7 +210,7 @@ def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:
     return listeners or None
 
 
-def _describe_instance_addresses(manager: Manager, cluster: ClusterRef, port: int) -> Params:
+def _describe_instance_addresses(manager: Manager, cluster: ClusterRef, port: int) -> dict[str, CustomEndpoint]:
     instances = list_instances(manager.document, cluster.identifier)
     hosts = {get_process_id(record): record["attributes"]["Endpoint"]["Address"] for record in instances}
     return {
@@ -213,7 +219,7 @@ def _describe_instance_addresses(manager: Manager, cluster: ClusterRef, port: in
     }
 
 
-def _derive_instance_addresses(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_instance_addresses(manager: Manager, cluster: ClusterRef) -> dict[str, CustomEndpoint] | None:
     if "machines" not in manager.document[CLUSTERS][cluster.identifier]:
         return None
     return _describe_instance_addresses(manager, cluster, get_mysql_port(cluster.attributes))
@@ -224,30 +230,31 @@ async def _add_addresses(manager: Manager, cluster: ClusterRef, view: Params) ->
     view["CustomEndpoints"] = [choose_endpoint_host(manager, one) for one in endpoints]
 
 
-def _remove_cluster_endpoints(manager: Manager, document: Document, record: hooks.Record) -> None:
+def _remove_cluster_endpoints(manager: Manager, document: Document, record: ClusterRecord) -> None:
     for endpoint in list_custom_endpoints(document, record["attributes"]["DBClusterIdentifier"]):
         _remove_endpoint(manager, document, endpoint)
 
 
-def _remove_member(_manager: Manager, document: Document, record: hooks.Record) -> None:
+def _remove_member(_manager: Manager, document: Document, record: InstanceRecord) -> None:
     attributes = record["attributes"]
     for endpoint in list_custom_endpoints(document, attributes["DBClusterIdentifier"]):
         for member in MEMBER_LISTS:
             endpoint[member] = [name for name in endpoint[member] if name != attributes["DBInstanceIdentifier"]]
 
 
-def _rename_cluster(_manager: Manager, document: Document, record: hooks.Record, old_name: str) -> None:
+def _rename_cluster(_manager: Manager, document: Document, record: ClusterRecord, old_name: str) -> None:
     for endpoint in list_custom_endpoints(document, old_name):
         endpoint["DBClusterIdentifier"] = record["attributes"]["DBClusterIdentifier"]
 
 
-def _rename_member(_manager: Manager, document: Document, record: hooks.Record, old_name: str) -> None:
+def _rename_member(_manager: Manager, document: Document, record: InstanceRecord, old_name: str) -> None:
     for endpoint in list_custom_endpoints(document, record["attributes"]["DBClusterIdentifier"]):
         for members in (endpoint[member] for member in MEMBER_LISTS if old_name in endpoint[member]):
             members[members.index(old_name)] = record["attributes"]["DBInstanceIdentifier"]
 
 
-SERVICE.settings |= {ENDPOINTS: _derive_listeners, INSTANCE_ADDRESSES: _derive_instance_addresses}
+SERVICE.add_settings(ENDPOINTS, _derive_listeners)
+SERVICE.add_settings(INSTANCE_ADDRESSES, _derive_instance_addresses)
 hooks.CLUSTER_RENAMES.append(_rename_cluster)
 hooks.INSTANCE_RENAMES.append(_rename_member)
 hooks.RESOURCE_KINDS[_KIND] = hooks.ResourceKind(

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import TypeVar
 
+from aurora_mysql.cluster.process.status_document import InstanceStatus, StatusDocument
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef, list_clusters
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import list_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.dns_names import Kind, choose_host
 from aurora_mysql.manager.services.rds.maintenance import describe_pending
-from aurora_mysql.manager.services.rds.observer import Observer, Status, find_writer, index_members, is_serving
+from aurora_mysql.manager.services.rds.observer import Observer, find_writer, index_members, is_serving
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.tables.backups import SnapshotRecord
+from aurora_mysql.manager.tables.clusters import Backtrack, ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
 
 #: The members that an instance reports from its cluster.
 _INHERITED = [
@@ -31,7 +36,10 @@ _INHERITED = [
 ]
 
 
-async def describe_clusters(manager: Manager, document: Document, records: Sequence[hooks.Record]) -> list[Params]:
+R = TypeVar("R", ClusterRecord, InstanceRecord, SnapshotRecord, Backtrack)
+
+
+async def describe_clusters(manager: Manager, document: Document, records: Sequence[ClusterRecord]) -> list[Params]:
     """Describe clusters of `document`, which may no longer be the current one."""
     known = list_clusters(manager.directory, document)
     clusters = [known[record["attributes"]["DBClusterIdentifier"]] for record in records]
@@ -44,7 +52,7 @@ async def describe_clusters(manager: Manager, document: Document, records: Seque
     return descriptions
 
 
-async def describe_instances(manager: Manager, document: Document, records: Sequence[hooks.Record]) -> list[Params]:
+async def describe_instances(manager: Manager, document: Document, records: Sequence[InstanceRecord]) -> list[Params]:
     """Describe instances of `document`, which may no longer be the current one."""
     known = list_clusters(manager.directory, document)
     names = list({record["attributes"]["DBClusterIdentifier"] for record in records})
@@ -70,25 +78,27 @@ def _name_instance_endpoint(manager: Manager, description: Params) -> None:
         description["Endpoint"] = endpoint | {"Address": host}
 
 
-def apply_filters(params: Params, records: Sequence[hooks.Record], members: dict[str, str]) -> list[hooks.Record]:
+def apply_filters(params: Params, records: Sequence[R], members: Mapping[str, str]) -> list[R]:
     """Return the records that pass `Filters`. `members` maps a filter's name to an attribute. A value may be an ARN."""
     for entry in params.get("Filters", ()):
         if (member := members.get(entry["Name"])) is None:
             raise InvalidParameter(f"The supported filters are {', '.join(members)}.")
         values = {value.rpartition(":")[2].lower() for value in entry["Values"]}
-        records = [record for record in records if record["attributes"].get(member, "").lower() in values]
+        records = [record for record in records if str(record["attributes"].get(member, "")).lower() in values]
     return list(records)
 
 
-def derive_cluster_status(record: hooks.Record, instances: Sequence[hooks.Record], status: Status | None) -> str:
-    stored: str = record["attributes"]["Status"]
+def derive_cluster_status(
+    record: ClusterRecord, instances: Sequence[InstanceRecord], status: StatusDocument | None
+) -> str:
+    stored = record["attributes"]["Status"]
     if record["is_home"] and status is None:
         return "stopped"
     states = {instance["attributes"]["DBInstanceStatus"] for instance in instances}
     if stored != "available" or states <= {"creating", "deleting"}:
         return stored
     if record["operations"]:
-        return str(record["operations"][0]["status"])
+        return record["operations"][0]["status"]
     if find_writer(status) is not None:
         return "available"
     if states != {"available"}:
@@ -96,9 +106,9 @@ def derive_cluster_status(record: hooks.Record, instances: Sequence[hooks.Record
     return "failing-over" if any(map(is_serving, index_members(status).values())) else "starting"
 
 
-def derive_instance_status(cluster: hooks.Record, record: hooks.Record, status: Status | None) -> str:
-    stored: str = record["attributes"]["DBInstanceStatus"]
-    cluster_status: str = cluster["attributes"]["Status"]
+def derive_instance_status(cluster: ClusterRecord, record: InstanceRecord, status: StatusDocument | None) -> str:
+    stored = record["attributes"]["DBInstanceStatus"]
+    cluster_status = cluster["attributes"]["Status"]
     if stored != "deleting" and cluster_status not in ("available", "creating"):
         return cluster_status
     if stored != "available":
@@ -109,7 +119,7 @@ def derive_instance_status(cluster: hooks.Record, record: hooks.Record, status: 
     return "available" if is_serving(member) else "rebooting"
 
 
-def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | None) -> Params:
+def _describe_cluster(document: Document, cluster: ClusterRef, status: StatusDocument | None) -> Params:
     record = document[CLUSTERS][cluster.identifier]
     instances = list_instances(document, cluster.identifier)
     names = [instance["attributes"]["DBInstanceIdentifier"] for instance in instances]
@@ -136,17 +146,21 @@ def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | 
     }
 
 
-def _describe_progress(member: Params) -> Params:
+def _describe_progress(member: InstanceStatus | None) -> Params:
     """Return the progress of an instance that is filling its row store."""
-    return {} if member.get("has_tables", True) else {"PercentProgress": f"{member['warm_percent'] or 0:g}"}
+    return (
+        {}
+        if member is None or member.get("has_tables", True)
+        else {"PercentProgress": f"{member['warm_percent'] or 0:g}"}
+    )
 
 
-def _describe_instance(document: Document, record: hooks.Record, status: Status | None) -> Params:
+def _describe_instance(document: Document, record: InstanceRecord, status: StatusDocument | None) -> Params:
     attributes = record["attributes"]
     cluster = document[CLUSTERS][attributes["DBClusterIdentifier"]]
     shared = cluster["attributes"]
     return {
-        **{member: shared[member] for member in _INHERITED if member in shared},
+        **{member: value for member, value in shared.items() if member in _INHERITED},
         "DBName": shared.get("DatabaseName"),
         "DBSubnetGroup": {"DBSubnetGroupName": shared["DBSubnetGroup"], "SubnetGroupStatus": "Complete", "Subnets": []},
         "StorageType": shared.get("StorageType", "aurora"),
@@ -160,6 +174,6 @@ def _describe_instance(document: Document, record: hooks.Record, status: Status 
         "PendingModifiedValues": describe_pending(record),
         **attributes,
         "DBInstanceStatus": derive_instance_status(cluster, record, status),
-        **_describe_progress(index_members(status).get(attributes["DBInstanceIdentifier"], {})),
+        **_describe_progress(index_members(status).get(attributes["DBInstanceIdentifier"])),
         "TagList": list_tags(document, attributes["DBInstanceArn"]),
     }

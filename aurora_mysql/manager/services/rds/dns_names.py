@@ -6,17 +6,20 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum
+from typing import Final
 
+from aurora_mysql.cluster.process.status_document import Endpoints
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.config_checks import DNS_LABEL
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
-from aurora_mysql.manager.core.context import Manager, Params
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.services.rds.addresses import CUSTOM_ENDPOINTS, get_routing_address
 from aurora_mysql.manager.services.rds.engines import MYSQL
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.network import ClusterEndpoint
 
-#: The table with the `id` in all names, and the `key` and `certificate` of the authority. It outlives the zone.
-IDENTITY = "dns.identity"
+#: This table outlives the zone.
+IDENTITY: Final = "dns.identity"
 
 
 class Kind(Enum):
@@ -69,7 +72,7 @@ def choose_host(manager: Manager, kind: Kind, identifier: str, address: str) -> 
     return (naming and naming.format_name(kind, identifier)) or address
 
 
-def choose_endpoint_host(manager: Manager, endpoint: Params) -> str:
+def choose_endpoint_host(manager: Manager, endpoint: ClusterEndpoint) -> str:
     """Return the host for a DBClusterEndpoint whose `Endpoint` is its address."""
     identifier = endpoint.get("DBClusterEndpointIdentifier") or endpoint["DBClusterIdentifier"]
     return choose_host(manager, Kind[endpoint["EndpointType"]], identifier, endpoint["Endpoint"])
@@ -85,10 +88,9 @@ def list_endpoints(config: ClusterConfig, document: Document) -> Iterator[Endpoi
             yield Endpoint(Kind.ROUTING, name, name, connect_address(config.routing_host), config.routing_host)
         elif not is_home and attributes["Engine"] == MYSQL:
             yield Endpoint(Kind.ROUTING, name, name, get_routing_address(attributes))
-    for name, record in document[INSTANCES].items():
-        attributes = record["attributes"]
-        if "Endpoint" in attributes:
-            yield Endpoint(Kind.INSTANCE, name, attributes["DBClusterIdentifier"], attributes["Endpoint"]["Address"])
+    for name, instance in document[INSTANCES].items():
+        if (endpoint := instance["attributes"].get("Endpoint")) is not None:
+            yield Endpoint(Kind.INSTANCE, name, instance["attributes"]["DBClusterIdentifier"], endpoint["Address"])
     for name, custom in document[CUSTOM_ENDPOINTS].items():
         yield Endpoint(Kind.CUSTOM, name, custom["DBClusterIdentifier"], custom["Endpoint"])
 
@@ -101,14 +103,15 @@ def list_named_endpoints(manager: Manager) -> dict[str, Endpoint]:
     return {name: one for one in endpoints if (name := naming.format_name(one.kind, one.identifier))}
 
 
-def name_status_endpoints(manager: Manager, cluster: str, endpoints: dict[str, str]) -> dict[str, str]:
+def name_status_endpoints(manager: Manager, cluster: str, endpoints: Endpoints) -> dict[str, object]:
     """Return the `endpoints` of a supervisor's status, with names in place of the shared endpoints' addresses."""
     kinds = {"cluster": Kind.WRITER, "reader": Kind.READER, "routing": Kind.ROUTING, "postgresql": Kind.WRITER}
     hosts = {
         endpoint.kind: name for name, endpoint in list_named_endpoints(manager).items() if endpoint.cluster == cluster
     }
-    return endpoints | {
-        key: f"{hosts[kind]}:{endpoints[key].rpartition(':')[2]}"
-        for key, kind in kinds.items()
-        if kind in hosts and endpoints.get(key)
+    return {
+        key: f"{hosts[kinds[key]]}:{str(address).rpartition(':')[2]}"
+        if address and kinds.get(key) in hosts
+        else address
+        for key, address in endpoints.items()
     }

@@ -6,13 +6,12 @@ A cluster of aurora-postgresql also serves MySQL's protocol, at the port in its 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from functools import cache
-from typing import Any
 
 from aurora_mysql import AURORA_VERSION
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.tables.clusters import ClusterAttributes
 from aurora_mysql.util.postgresql_programs import VERSIONS, find_postgresql
 
 MYSQL, POSTGRESQL = ENGINES = "aurora-mysql", "aurora-postgresql"
@@ -48,6 +47,6 @@ def get_family(engine: str, version: str) -> str:
     return MYSQL_FAMILY if engine == MYSQL else f"{POSTGRESQL}{version.partition('.')[0]}"
 
 
-def get_mysql_port(cluster: Mapping[str, Any]) -> int:
+def get_mysql_port(cluster: ClusterAttributes) -> int:
     """Return the port at which all addresses of the cluster with these attributes serve MySQL's protocol."""
-    return int(cluster.get("MysqlPort", cluster["Port"]))
+    return cluster.get("MysqlPort", cluster["Port"])

@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import ARN_KINDS, EVENT_SUBSCRIPTIONS
 from aurora_mysql.manager.services.rds.names import check_identifier, find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 from aurora_mysql.manager.services.sns.records import PUBLISH, TOPICS
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.monitoring import EventSubscription
 
 SERVICE = Service("rds")
 
@@ -33,13 +35,7 @@ CATEGORIES = {
 }
 _KIND = "es"
 _RESOURCE = find_resources(_KIND, "SubscriptionName")
-#: By parameter, the member of EventSubscription that it sets.
-_SETTINGS = {
-    "SnsTopicArn": "SnsTopicArn",
-    "SourceType": "SourceType",
-    "EventCategories": "EventCategoriesList",
-    "Enabled": "Enabled",
-}
+_SETTINGS = ("SnsTopicArn", "SourceType", "EventCategories", "Enabled")
 
 
 def _find_name(call: Call, document: Document) -> str:
@@ -49,9 +45,9 @@ def _find_name(call: Call, document: Document) -> str:
     return name
 
 
-def _describe(document: Document, record: Params) -> Params:
+def _describe(document: Document, record: EventSubscription) -> Params:
     status = "active" if record["SnsTopicArn"] in document[TOPICS] else "topic-not-exist"
-    return record | {"Status": status, "SourceType": record["SourceType"] or None}
+    return {**record, "Status": status, "SourceType": record["SourceType"] or None}
 
 
 def _check_source_type(source_type: str) -> None:
@@ -59,14 +55,17 @@ def _check_source_type(source_type: str) -> None:
         raise InvalidParameter(f"SourceType must be one of {', '.join(CATEGORIES)}.")
 
 
-def _authorize(call: Call, record: Params) -> None:
+def _authorize(call: Call, record: EventSubscription) -> None:
     """Require the permissions that the caller would need to read the events and publish them without a subscription."""
     call.require(PUBLISH, record["SnsTopicArn"])
     call.require("rds:DescribeEvents", "*")
 
 
-def _apply_settings(call: Call, document: Document, record: Params) -> None:
-    record |= {member: call.params[name] for name, member in _SETTINGS.items() if name in call.params}
+def _apply_settings(call: Call, document: Document, record: EventSubscription) -> None:
+    record["SnsTopicArn"] = call.params.get("SnsTopicArn", record["SnsTopicArn"])
+    record["SourceType"] = call.params.get("SourceType", record["SourceType"])
+    record["EventCategoriesList"] = call.params.get("EventCategories", record["EventCategoriesList"])
+    record["Enabled"] = call.params.get("Enabled", record["Enabled"])
     if "SnsTopicArn" in call.params:
         _authorize(call, record)
         if record["SnsTopicArn"] not in document[TOPICS]:
@@ -82,7 +81,7 @@ def _apply_settings(call: Call, document: Document, record: Params) -> None:
     record["EventCategoriesList"] = list(dict.fromkeys(record["EventCategoriesList"]))
 
 
-def _add_source(document: Document, record: Params, identifier: str) -> None:
+def _add_source(document: Document, record: EventSubscription, identifier: str) -> None:
     name, sources = identifier.lower(), record["SourceIdsList"]
     if not record["SourceType"]:
         raise InvalidParameter("A subscription with source identifiers needs a SourceType.")
@@ -98,11 +97,12 @@ def _add_source(document: Document, record: Params, identifier: str) -> None:
 async def create_event_subscription(call: Call) -> Params:
     name = check_identifier(call.params["SubscriptionName"], "SubscriptionName", MAX_NAME_CHARS)
     arn = format_arn(call.manager, _KIND, name)
-    record: Params = {
+    record: EventSubscription = {
         "CustomerAwsId": call.manager.account,
         "CustSubscriptionId": call.params["SubscriptionName"],
         "EventSubscriptionArn": arn,
         "SubscriptionCreationTime": datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3],
+        "SnsTopicArn": call.params["SnsTopicArn"],
         "SourceType": "",
         "SourceIdsList": [],
         "EventCategoriesList": [],
@@ -122,7 +122,7 @@ async def create_event_subscription(call: Call) -> Params:
     return {"EventSubscription": _describe(document, record)}
 
 
-async def _modify(call: Call, edit: Callable[[Document, Params], None]) -> Params:
+async def _modify(call: Call, edit: Callable[[Document, EventSubscription], None]) -> Params:
     async with call.manager.store.change() as document:
         record = document[EVENT_SUBSCRIPTIONS][_find_name(call, document)]
         if call.params.get("Enabled", record["Enabled"]) and "SnsTopicArn" not in call.params:
@@ -143,7 +143,7 @@ async def add_source_identifier(call: Call) -> Params:
 
 @SERVICE.action("RemoveSourceIdentifierFromSubscription", "SubscriptionName SourceIdentifier", _RESOURCE)
 async def remove_source_identifier(call: Call) -> Params:
-    def remove(_: Document, record: Params) -> None:
+    def remove(_: Document, record: EventSubscription) -> None:
         if (name := call.params["SourceIdentifier"].lower()) not in record["SourceIdsList"]:
             raise ApiError("SourceNotFoundFault", f"The subscription has no source {name[:300]}.", status=404)
         record["SourceIdsList"].remove(name)

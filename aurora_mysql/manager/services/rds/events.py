@@ -10,27 +10,30 @@ import logging
 import time
 from collections.abc import Sequence
 from datetime import datetime
+from typing import Final
 from urllib.parse import quote
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.event_ids import format_event_id
 from aurora_mysql.manager.services.rds.names import format_arn
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.messages import format_time
 from aurora_mysql.manager.services.sns.topic_policy import admits_source
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.monitoring import EventRecord, EventSubscription
 
 log = logging.getLogger(__name__)
 
 SERVICE = Service("rds")
 
 MAX_EVENTS, MAX_MESSAGE_CHARS = 500, 500
-_TABLE = "rds.events"
-#: By name in lower case, records with the members of EventSubscription. An empty filter matches every event.
-EVENT_SUBSCRIPTIONS = "rds.event_subscriptions"
+_TABLE: Final = "rds.events"
+#: By name in lower case.
+EVENT_SUBSCRIPTIONS: Final = "rds.event_subscriptions"
 _DEFAULT_DURATION_MINUTES = 60
 #: By source type, the kind in the source's ARN.
 ARN_KINDS = {
@@ -46,7 +49,7 @@ def record_event(document: Document, source_type: str, name: str, categories: Se
 
     The beginning of `message` selects the event's id in event_ids.py.
     """
-    event = {
+    event: EventRecord = {
         "SourceType": source_type,
         "SourceIdentifier": name,
         "EventCategories": list(categories),
@@ -59,7 +62,7 @@ def record_event(document: Document, source_type: str, name: str, categories: Se
             _notify(document, subscription, event)
 
 
-def _is_subscribed(subscription: Params, event: Params) -> bool:
+def _is_subscribed(subscription: EventSubscription, event: EventRecord) -> bool:
     sources, categories = subscription["SourceIdsList"], set(subscription["EventCategoriesList"])
     return (
         subscription["Enabled"]
@@ -69,7 +72,7 @@ def _is_subscribed(subscription: Params, event: Params) -> bool:
     )
 
 
-def _notify(document: Document, subscription: Params, event: Params) -> None:
+def _notify(document: Document, subscription: EventSubscription, event: EventRecord) -> None:
     name, topic = event["SourceIdentifier"], subscription["SnsTopicArn"]
     arn = f"{subscription['EventSubscriptionArn'].rsplit(':', 2)[0]}:{ARN_KINDS[event['SourceType']]}:{name}"
     if not admits_source(document, topic, "events.rds.amazonaws.com", arn):
@@ -128,6 +131,6 @@ def _to_seconds(moment: datetime | None, default_s: float) -> float:
     return default_s if moment is None else moment.timestamp()
 
 
-def _format_source_arn(manager: Manager, event: Params) -> str | None:
+def _format_source_arn(manager: Manager, event: EventRecord) -> str | None:
     kind = ARN_KINDS.get(event["SourceType"])
     return None if kind is None else format_arn(manager, kind, event["SourceIdentifier"])

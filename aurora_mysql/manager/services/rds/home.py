@@ -6,26 +6,26 @@ import asyncio
 import json
 import math
 import time
-from typing import Any
 
+from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import ClusterState
 from aurora_mysql.cluster.state.guards import Guards, read_guards
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.adopted_guards import adopt_guards
 from aurora_mysql.manager.services.rds.attributes import build_cluster_defaults
 from aurora_mysql.manager.services.rds.classes import LOCAL
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.lifecycle import add_instance_record, remove_instance_record
 from aurora_mysql.manager.services.rds.names import format_arn
 from aurora_mysql.manager.services.rds.new_cluster import list_zones
-from aurora_mysql.manager.services.rds.observer import Observer, Status, index_members
+from aurora_mysql.manager.services.rds.observer import Observer, index_members
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
+from aurora_mysql.manager.tables.clusters import BackupLengths, ClusterRecord, InstanceEndpoint
+from aurora_mysql.manager.tables.document import Document
 
 
 async def sync_home(manager: Manager) -> None:
@@ -50,7 +50,7 @@ async def sync_home(manager: Manager) -> None:
             _update_instances(manager, document, record, status)
 
 
-def _find_home(document: Document) -> Record | None:
+def _find_home(document: Document) -> ClusterRecord | None:
     return next((record for record in document[CLUSTERS].values() if record["is_home"]), None)
 
 
@@ -67,7 +67,7 @@ def _read_guards(manager: Manager) -> Guards:
     return read_guards(home, unlock_cluster(home, home.load(), key=manager.config.encryption_key))
 
 
-def _add_cluster(manager: Manager, document: Document, config: ClusterConfig, state: ClusterState) -> Record:
+def _add_cluster(manager: Manager, document: Document, config: ClusterConfig, state: ClusterState) -> ClusterRecord:
     name = state.name.lower()
     while name in document[CLUSTERS]:
         name += "-home"
@@ -79,13 +79,13 @@ def _add_cluster(manager: Manager, document: Document, config: ClusterConfig, st
         "ClusterCreateTime": time.time(),
         "AvailabilityZones": list_zones(manager),
     }
-    record: Record = {"is_home": True, "attributes": attributes, "operations": []}
+    record: ClusterRecord = {"is_home": True, "attributes": attributes, "operations": []}
     document[CLUSTERS][name] = record
     _update_cluster(record, config, state)
     return record
 
 
-def _update_cluster(record: Record, config: ClusterConfig, state: ClusterState) -> None:
+def _update_cluster(record: ClusterRecord, config: ClusterConfig, state: ClusterState) -> None:
     attributes = record["attributes"]
     attributes |= {
         "Endpoint": connect_address(config.host),
@@ -97,17 +97,17 @@ def _update_cluster(record: Record, config: ClusterConfig, state: ClusterState) 
     if config.encryption_key:
         attributes["KmsKeyId"] = config.encryption_key
     # The record's `backup` has the windows that the API has set. The others follow the configuration.
-    backup = {"retention_s": config.backup_retention_s, "backtrack_window_s": config.backtrack_window_s}
+    backup: BackupLengths = {"retention_s": config.backup_retention_s, "backtrack_window_s": config.backtrack_window_s}
     record["configured_backup"] = backup
     backup = backup | record.get("backup", {})
     attributes["BackupRetentionPeriod"] = math.ceil(backup["retention_s"] / DAY_S)
     attributes["BacktrackWindow"] = int(backup["backtrack_window_s"])
 
 
-def _update_instances(manager: Manager, document: Document, cluster: Record, status: Status) -> None:
+def _update_instances(manager: Manager, document: Document, cluster: ClusterRecord, status: StatusDocument) -> None:
     members, name = index_members(status), cluster["attributes"]["DBClusterIdentifier"]
     # The status lacks the instances of a machine that has not answered since the supervisor started.
-    has_all_machines = all(row["state"] == "ok" for row in status.get("machines", {}).get("list", ()))
+    has_all_machines = "machines" not in status or all(row["state"] == "ok" for row in status["machines"]["list"])
     for member_id in members:
         if member_id not in document[INSTANCES]:
             record = add_instance_record(manager, document, cluster, member_id, LOCAL)
@@ -126,6 +126,6 @@ def _update_instances(manager: Manager, document: Document, cluster: Record, sta
             remove_instance_record(manager, document, member_id)
 
 
-def _parse_endpoint(text: str) -> dict[str, Any]:
+def _parse_endpoint(text: str) -> InstanceEndpoint:
     host, _, port = text.rpartition(":")
     return {"Address": connect_address(host.strip("[]")), "Port": int(port)}

@@ -19,34 +19,31 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Generic, TypeVar
 
+from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.context import Call, Manager
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds.names import format_arn, resolve_name
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord, OperationArguments, Source
+from aurora_mysql.manager.tables.document import Document
 
-#: An entry of the table CLUSTERS or INSTANCES. Features may add keys of their own beside `attributes`.
-Record = dict[str, Any]
+R = TypeVar("R", ClusterRecord, InstanceRecord)
 
 DEFAULT_PARAMETER_GROUP = "default.aurora-mysql8.0"
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class Change(Generic[R]):
     """A request inside its `store.change()`. `record` is part of `document`. `is_new` marks a creation or restore."""
 
     call: Call
     document: Document
-    record: Record
+    record: R
     params: Params
     is_new: bool = False
-
-    @property
-    def attributes(self) -> dict[str, Any]:
-        attributes: dict[str, Any] = self.record["attributes"]
-        return attributes
 
     def authorize_group(self, kind: str, parameter: str, name: str) -> None:
         """Raise AccessDenied unless the caller may attach the parameter or subnet group that the resource now has.
@@ -67,26 +64,26 @@ class OperationError(AuroraError):
 
 
 #: A check raises ApiError to refuse the request, and may change the record and the document.
-Check = Callable[[Change], None]
+Check = Callable[[Change[R]], None]
 
 #: Run when a cluster is created, restored or modified.
-CLUSTER_CHECKS: list[Check] = []
+CLUSTER_CHECKS: list[Check[ClusterRecord]] = []
 #: Run when an instance is created or modified.
-INSTANCE_CHECKS: list[Check] = []
+INSTANCE_CHECKS: list[Check[InstanceRecord]] = []
 #: Run in RebootDBInstance.
-REBOOT_CHECKS: list[Check] = []
+REBOOT_CHECKS: list[Check[InstanceRecord]] = []
 #: Run in DeleteDBCluster, before remaining instances make it fail. `record["final_snapshot"]` is a name or None.
-DELETE_CHECKS: list[Check] = []
+DELETE_CHECKS: list[Check[ClusterRecord]] = []
 
 #: Awaited once a cluster that is being deleted has no processes, while its directory is whole. They must be repeatable.
 #: The deletion waits until they succeed.
-BEFORE_DELETE: list[Callable[[Manager, ClusterRef, Record], Awaitable[None]]] = []
+BEFORE_DELETE: list[Callable[[Manager, ClusterRef, ClusterRecord], Awaitable[None]]] = []
 #: Run inside the change that removes the record.
-CLUSTER_CLEANUPS: list[Callable[[Manager, Document, Record], None]] = []
-INSTANCE_CLEANUPS: list[Callable[[Manager, Document, Record], None]] = []
+CLUSTER_CLEANUPS: list[Callable[[Manager, Document, ClusterRecord], None]] = []
+INSTANCE_CLEANUPS: list[Callable[[Manager, Document, InstanceRecord], None]] = []
 #: Run inside the change that renames a resource, with its new record and its old name.
-CLUSTER_RENAMES: list[Callable[[Manager, Document, Record, str], None]] = []
-INSTANCE_RENAMES: list[Callable[[Manager, Document, Record, str], None]] = []
+CLUSTER_RENAMES: list[Callable[[Manager, Document, ClusterRecord, str], None]] = []
+INSTANCE_RENAMES: list[Callable[[Manager, Document, InstanceRecord, str], None]] = []
 #: Each returns whether unfinished work reads the volume of the named cluster, which may have stopped.
 VOLUME_READERS: list[Callable[[Document, str], bool]] = []
 
@@ -96,14 +93,14 @@ CLUSTER_STEPS: list[Callable[[Manager, ClusterRef], Awaitable[None]]] = []
 
 #: By kind, the functions that perform what `records.queue_operation` has queued; they get its arguments. Operations run
 #: in order, while the cluster has a writer. One is repeated after a crash, and after any error but OperationError.
-OPERATIONS: dict[str, Callable[[Manager, ClusterRef, dict[str, Any]], Awaitable[None]]] = {}
+OPERATIONS: dict[str, Callable[[Manager, ClusterRef, OperationArguments], Awaitable[None]]] = {}
 
 #: By `source["kind"]` of `new_cluster.add_cluster`, the functions that create a cluster's data directory, with its
 #: cluster.json, from `source`. The directory is absent at each attempt. The reconciler sets name, ports and instances.
-SOURCES: dict[str, Callable[[Manager, ClusterRef, dict[str, Any]], Awaitable[None]]] = {}
+SOURCES: dict[str, Callable[[Manager, ClusterRef, Source], Awaitable[None]]] = {}
 
 #: By the kind in its ARN, the function that adds a parameter group with a name, a description and values.
-GROUP_BUILDERS: dict[str, Callable[[Document, str, str, Mapping[str, Any]], None]] = {}
+GROUP_BUILDERS: dict[str, Callable[[Document, str, str, Mapping[str, ParameterValue]], None]] = {}
 
 #: Add members to the description of a cluster, or of one of its instances. They must not modify nested values in place.
 CLUSTER_VIEWS: list[Callable[[Manager, ClusterRef, Params], Awaitable[None]]] = []

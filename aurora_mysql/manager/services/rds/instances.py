@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import nullcontext
 
 from aurora_mysql.cluster.state.config import MAX_READERS
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.managed_overrides import RESOURCES, InstanceSize
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.addresses import choose_instance_address
 from aurora_mysql.manager.services.rds.attributes import INSTANCE_PARAMETERS, apply_instance_parameters
@@ -28,6 +28,8 @@ from aurora_mysql.manager.services.rds.names import (
 )
 from aurora_mysql.manager.services.rds.renames import NameLocks, rename_instance
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("rds")
 
@@ -45,7 +47,7 @@ _FILTERS = {
 }
 
 
-def _derive_resources(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_resources(manager: Manager, cluster: ClusterRef) -> dict[str, InstanceSize] | None:
     sizes = {
         records.get_process_id(record): compute_resources(record["attributes"]["DBInstanceClass"], cluster.attributes)
         for record in records.list_instances(manager.document, cluster.identifier)
@@ -53,20 +55,20 @@ def _derive_resources(manager: Manager, cluster: ClusterRef) -> Settings:
     return {name: size for name, size in sizes.items() if size is not None} or None
 
 
-SERVICE.settings["resources"] = _derive_resources
+SERVICE.add_settings(RESOURCES, _derive_resources)
 
 
-async def _respond(call: Call, document: Document, record: hooks.Record) -> Params:
+async def _respond(call: Call, document: Document, record: InstanceRecord) -> Params:
     return {"DBInstance": (await describe_instances(call.manager, document, [record]))[0]}
 
 
-def _find(call: Call, document: Document) -> tuple[hooks.Record, hooks.Record]:
+def _find(call: Call, document: Document) -> tuple[InstanceRecord, ClusterRecord]:
     """Return the records of the instance that the request names, and of its cluster."""
     record = records.find_instance(call.manager, document, call.params["DBInstanceIdentifier"])
     return record, document[CLUSTERS][record["attributes"]["DBClusterIdentifier"]]
 
 
-def _refuse_status(record: hooks.Record, *refused: str) -> None:
+def _refuse_status(record: InstanceRecord, *refused: str) -> None:
     name, status = record["attributes"]["DBInstanceIdentifier"], record["attributes"]["DBInstanceStatus"]
     if status in refused:
         # Terraform recognizes the second wording, and then waits for the deletion.
@@ -99,7 +101,7 @@ async def create_db_instance(call: Call) -> Params:
     return await _respond(call, document, record)
 
 
-def add_instance(call: Call, document: Document, params: Params) -> hooks.Record:
+def add_instance(call: Call, document: Document, params: Params) -> InstanceRecord:
     """Add the instance that the parameters of CreateDBInstance describe, inside a `store.change()`."""
     manager, name = call.manager, params["DBInstanceIdentifier"].lower()
     cluster = records.find_cluster(manager, document, params["DBClusterIdentifier"])
@@ -152,7 +154,7 @@ async def modify_db_instance(call: Call) -> Params:
     await sync_home(manager)
     seen, seen_cluster = _find(call, manager.document)
     resource_id = seen_cluster["attributes"]["DbClusterResourceId"]
-    may_rename = _NEW_NAME in call.params | seen.get("pending", {})
+    may_rename = _NEW_NAME in call.params or _NEW_NAME in seen.get("pending", ())
     async with (
         manager.get_component(NameLocks).hold(resource_id) if may_rename else nullcontext(),
         manager.store.change() as document,
@@ -174,8 +176,10 @@ async def modify_db_instance(call: Call) -> Params:
     return await _respond(call, document, record)
 
 
-def _apply_changes(call: Call, document: Document, record: hooks.Record, cluster: hooks.Record, params: Params) -> None:
-    attributes, before = record["attributes"], dict(record["attributes"])
+def _apply_changes(
+    call: Call, document: Document, record: InstanceRecord, cluster: ClusterRecord, params: Params
+) -> None:
+    attributes, before = record["attributes"], record["attributes"].copy()
     apply_instance_parameters(attributes, params)
     old_class = attributes["DBInstanceClass"]
     attributes["DBInstanceClass"] = new_class = params.get("DBInstanceClass", old_class)
@@ -185,12 +189,12 @@ def _apply_changes(call: Call, document: Document, record: hooks.Record, cluster
         attributes["DBInstanceStatus"] = "modifying"
     for check in hooks.INSTANCE_CHECKS:
         check(hooks.Change(call, document, record, params))
-    if changed := sorted(key for key in attributes if before.get(key) != attributes[key] and "Status" not in key):
+    if changed := sorted(key for key, value in attributes.items() if before.get(key) != value and "Status" not in key):
         name, message = attributes["DBInstanceIdentifier"], f"Modified {', '.join(changed)}"
         record_event(document, "db-instance", name, ["configuration change"], message)
 
 
-def _check_new_name(document: Document, cluster: hooks.Record, params: Params) -> str:
+def _check_new_name(document: Document, cluster: ClusterRecord, params: Params) -> str:
     if cluster["is_home"]:
         raise InvalidParameter("The instances of the cluster that `aurora-mysql start` runs can't be renamed.")
     name = _check_name(params, _NEW_NAME)

@@ -7,7 +7,6 @@ import time
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import release, release_cluster
@@ -15,11 +14,13 @@ from aurora_mysql.manager.services.rds.attributes import build_instance_defaults
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import format_arn
 from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
 
 
 def add_instance_record(
-    manager: Manager, document: Document, cluster: hooks.Record, name: str, instance_class: str
-) -> hooks.Record:
+    manager: Manager, document: Document, cluster: ClusterRecord, name: str, instance_class: str
+) -> InstanceRecord:
     """Add an instance that is being created, in the zone that has the fewest, and return its record."""
     cluster_name = cluster["attributes"]["DBClusterIdentifier"]
     siblings = list_instances(document, cluster_name)
@@ -34,14 +35,14 @@ def add_instance_record(
         "InstanceCreateTime": time.time(),
         "AvailabilityZone": min(cluster["attributes"]["AvailabilityZones"], key=used_zones.count),
     }
-    record: hooks.Record = {"attributes": attributes}
+    record: InstanceRecord = {"attributes": attributes}
     if name in map(get_process_id, siblings):  # a renamed instance has had this name
-        record["process_id"] = str(attributes["DbiResourceId"]).lower()
+        record["process_id"] = attributes["DbiResourceId"].lower()
     document[INSTANCES][name] = record
     return record
 
 
-def request_restart(instance: hooks.Record, status: str, *, may_fail_over: bool) -> None:
+def request_restart(instance: InstanceRecord, status: str, *, may_fail_over: bool) -> None:
     """Make the reconciler replace the instance's process. It notes the `pid` that has to go before it acts."""
     instance["restart"] = {"pid": None, "may_fail_over": may_fail_over}
     if instance["attributes"]["DBInstanceStatus"] == "available":

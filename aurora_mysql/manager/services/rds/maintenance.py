@@ -8,12 +8,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from typing import Any
+from typing import Literal
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
-from aurora_mysql.manager.core.context import Manager, Params, Service
+from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import covers_version
 from aurora_mysql.manager.services.rds.events import record_event
@@ -24,6 +24,8 @@ from aurora_mysql.manager.services.rds.time_windows import (
     parse_window,
     try_parse_window,
 )
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
 
 log = logging.getLogger(__name__)
 
@@ -38,9 +40,11 @@ _DEFERRABLE = {
 #: After these errors, a change is tried again while its window is open.
 _TEMPORARY_CODES = ("InvalidDBClusterStateFault", "InvalidDBInstanceStateFault", "ServiceUnavailable")
 _INTERVAL_S = 5.0
+_Table = Literal["rds.instances", "rds.clusters"]
+_TABLES: tuple[_Table, ...] = (INSTANCES, CLUSTERS)
 
 
-def split_changes(document: Document, record: hooks.Record, params: Params) -> Params:
+def split_changes(document: Document, record: ClusterRecord | InstanceRecord, params: Params) -> Params:
     """Return the parameters of a Modify request that apply now, and store the others in the record's `pending`.
 
     A request for the current value cancels the pending one. `ApplyImmediately` also applies the pending changes.
@@ -62,12 +66,12 @@ def split_changes(document: Document, record: hooks.Record, params: Params) -> P
     return others | {name: value for name, value in changes.items() if name not in pending}
 
 
-def _is_current(record: hooks.Record, name: str, value: Any) -> bool:
-    current = record["attributes"][_DEFERRABLE[name]]
-    return covers_version(value, current) if name == "EngineVersion" else bool(value == current)
+def _is_current(record: ClusterRecord | InstanceRecord, name: str, value: object) -> bool:
+    current = record["attributes"].get(_DEFERRABLE[name])
+    return covers_version(str(value), str(current)) if name == "EngineVersion" else value == current
 
 
-def _find_own_window(document: Document, record: hooks.Record) -> Window | None:
+def _find_own_window(document: Document, record: ClusterRecord | InstanceRecord) -> Window | None:
     """Return the window that the user has set for the resource or else for its cluster, or None."""
     for one in (record, document[CLUSTERS][record["attributes"]["DBClusterIdentifier"]]):
         text = one["attributes"][MAINTENANCE_WINDOW]
@@ -77,12 +81,12 @@ def _find_own_window(document: Document, record: hooks.Record) -> Window | None:
     return None
 
 
-def list_due(document: Document, now_s: float) -> list[tuple[str, str]]:
+def list_due(document: Document, now_s: float) -> list[tuple[_Table, str]]:
     """Return the table and the name of each resource whose pending changes are due."""
     default = parse_window(MAINTENANCE_WINDOW, "")
     return [
         (table, name)
-        for table in (INSTANCES, CLUSTERS)
+        for table in _TABLES
         for name, record in document[table].items()
         if "pending" in record
         if (_find_own_window(document, record) or default).is_open(now_s)
@@ -96,7 +100,7 @@ async def _apply_due_changes(manager: Manager) -> None:
         await manager.store.wait_for_change(revision, _INTERVAL_S)
 
 
-async def apply_pending(manager: Manager, table: str, name: str) -> None:
+async def apply_pending(manager: Manager, table: _Table, name: str) -> None:
     kind = "Cluster" if table == CLUSTERS else "Instance"
     try:
         await manager.invoke(None, "rds", f"ModifyDB{kind}", {f"DB{kind}Identifier": name, "ApplyImmediately": True})
@@ -105,27 +109,29 @@ async def apply_pending(manager: Manager, table: str, name: str) -> None:
             log.debug("the pending changes of %s wait: %s", name, error.message)
             return
         async with manager.store.change() as document:
-            if document[table].get(name, {}).pop("pending", None):
+            if (record := document[table].get(name)) is not None and "pending" in record:
+                del record["pending"]
                 message = f"The pending modifications were dropped: {error.message}"
                 record_event(document, f"db-{kind.lower()}", name, ["failure", "maintenance"], message)
 
 
-def _note_windows(change: hooks.Change) -> None:
-    kind, member = (
-        ("db-cluster", "DBClusterIdentifier") if "is_home" in change.record else ("db-instance", "DBInstanceIdentifier")
-    )
+def _note_windows(change: hooks.Change[hooks.R], kind: str, name: str) -> None:
     for window in DEFAULTS.keys() & change.params.keys():
         if try_parse_window(window, change.params[window]) is not None:
             change.record.setdefault("windows_set_s", {})[window] = time.time()
         else:
             message = f"{window} is not in a form such as {DEFAULTS[window]}, so the default window applies"
-            record_event(change.document, kind, change.attributes[member], ["notification"], message)
+            record_event(change.document, kind, name, ["notification"], message)
 
 
-def describe_pending(record: hooks.Record) -> Params:
+def describe_pending(record: ClusterRecord | InstanceRecord) -> Params:
     return {_DEFERRABLE[name]: value for name, value in record.get("pending", {}).items()}
 
 
-hooks.CLUSTER_CHECKS.append(_note_windows)
-hooks.INSTANCE_CHECKS.append(_note_windows)
+hooks.CLUSTER_CHECKS.append(
+    lambda change: _note_windows(change, "db-cluster", change.record["attributes"]["DBClusterIdentifier"])
+)
+hooks.INSTANCE_CHECKS.append(
+    lambda change: _note_windows(change, "db-instance", change.record["attributes"]["DBInstanceIdentifier"])
+)
 SERVICE = Service("rds", tasks=[_apply_due_changes])

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import time
-from typing import Any
 
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.manager.core.clusters import CLUSTERS
-from aurora_mysql.manager.core.context import Call, Manager, Params
+from aurora_mysql.manager.core.context import Call, Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import choose_cluster_addresses, choose_other_port, choose_port
 from aurora_mysql.manager.services.rds.attributes import (
@@ -26,6 +25,8 @@ from aurora_mysql.manager.services.rds.names import check_identifier, format_arn
 from aurora_mysql.manager.services.rds.records import set_master_password
 from aurora_mysql.manager.services.rds.subnet_groups import is_open_group
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.clusters import ClusterRecord, Source
+from aurora_mysql.manager.tables.document import Document
 
 MAX_CLUSTERS = 40
 #: The parameters that :func:`add_cluster` handles, for the `accepts` of actions.
@@ -38,7 +39,7 @@ def list_zones(manager: Manager) -> list[str]:
     return [f"{manager.region}{letter}" for letter in "abc"]
 
 
-def add_cluster(call: Call, document: Document, params: Params, source: dict[str, Any]) -> hooks.Record:
+def add_cluster(call: Call, document: Document, params: Params, source: Source) -> ClusterRecord:
     """Add a cluster with the status "creating" inside a `store.change()`, and return its record. Raises ApiError.
 
     `params` are those of CreateDBCluster. A restore adds what the cluster inherits: MasterUsername, and perhaps
@@ -71,7 +72,9 @@ def add_cluster(call: Call, document: Document, params: Params, source: dict[str
         attributes["DatabaseName"] = params["DatabaseName"]
     if params.get("StorageEncrypted"):
         attributes |= {"StorageEncrypted": True, "KmsKeyId": params.get("KmsKeyId") or format_default_key_id(manager)}
-    record = document[CLUSTERS][name] = {"is_home": False, "attributes": attributes, "source": source, "operations": []}
+    record = document[CLUSTERS][name] = ClusterRecord(
+        is_home=False, attributes=attributes, source=source, operations=[]
+    )
     if "MasterUserPassword" in params:
         set_master_password(record, check_password(params["MasterUserPassword"]))
     add_initial_tags(call, document, attributes["DBClusterArn"], params)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.services.rds.attributes import LOG_TYPES
 from aurora_mysql.manager.services.rds.classes import CLASS_NAMES

@@ -14,11 +14,12 @@ from aurora_mysql.cluster.state.identity import Identity
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.rds import addresses, hooks, records
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import check_identifier, format_arn
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
 
 _LOCK_TIMEOUT_S = 20.0
 
@@ -44,7 +45,7 @@ class NameLocks:
             lock.release()
 
 
-def check_cluster_name(document: Document, record: hooks.Record, text: str) -> str:
+def check_cluster_name(document: Document, record: ClusterRecord, text: str) -> str:
     """Return the identifier that the cluster can be renamed to. Raises ApiError."""
     name = check_identifier(text, "NewDBClusterIdentifier")
     if record["is_home"]:
@@ -54,7 +55,7 @@ def check_cluster_name(document: Document, record: hooks.Record, text: str) -> s
     return name
 
 
-def rename_cluster(manager: Manager, document: Document, record: hooks.Record, text: str) -> None:
+def rename_cluster(manager: Manager, document: Document, record: ClusterRecord, text: str) -> None:
     """Rename a cluster inside a `store.change()`. The caller holds its name lock. Raises ApiError."""
     name, attributes = check_cluster_name(document, record, text), record["attributes"]
     records.require_status(record, "available", "stopped")
@@ -82,7 +83,7 @@ def rename_cluster(manager: Manager, document: Document, record: hooks.Record, t
         record_event(document, "db-cluster", source, ["notification"], f"Renamed DB cluster from {old_name} to {name}")
 
 
-def rename_instance(manager: Manager, document: Document, record: hooks.Record, name: str) -> None:
+def rename_instance(manager: Manager, document: Document, record: InstanceRecord, name: str) -> None:
     """Rename an instance to a valid and free `name`, under the same conditions as :func:`rename_cluster`."""
     attributes, old_name = record["attributes"], record["attributes"]["DBInstanceIdentifier"]
     cluster = document[CLUSTERS][attributes["DBClusterIdentifier"]]
@@ -97,7 +98,10 @@ def rename_instance(manager: Manager, document: Document, record: hooks.Record, 
     if cluster.get("last_writer") == old_name:
         cluster["last_writer"] = name
     for arguments in (one["arguments"] for one in cluster["operations"] if one["kind"] == records.FAIL_OVER):
-        arguments |= {key: name for key, value in arguments.items() if value == old_name}
+        if arguments["writer"] == old_name:
+            arguments["writer"] = name
+        if arguments["target"] == old_name:
+            arguments["target"] = name
     for follow in hooks.INSTANCE_RENAMES:
         follow(manager, document, record, old_name)
     for source in (old_name, name):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.observer import Observer, Status, index_members, is_serving
+from aurora_mysql.manager.services.rds.observer import Observer, index_members, is_serving
 from aurora_mysql.manager.services.rds.records import list_instances
 
 SERVICE = Service("rds")
@@ -26,8 +27,8 @@ class RestartReporter:
         """Don't report the instance's next process, because a requested restart has its own event."""
         self._pids.get(cluster.resource_id, {}).pop(name, None)
 
-    async def report(self, cluster: ClusterRef, status: Status) -> None:
-        paused_s = status.get(AUTO_PAUSE, {}).get("paused_s", 0)
+    async def report(self, cluster: ClusterRef, status: StatusDocument) -> None:
+        paused_s = status[AUTO_PAUSE]["paused_s"] if AUTO_PAUSE in status else 0
         if self._paused_s.get(cluster.resource_id, 0) != paused_s:  # a pause has its own events
             self._paused_s[cluster.resource_id] = paused_s
             self._pids.pop(cluster.resource_id, None)

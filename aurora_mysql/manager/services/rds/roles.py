@@ -4,26 +4,28 @@ from __future__ import annotations
 
 import time
 
-from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS, S3Permissions
+from aurora_mysql.iam.document import Entity
 from aurora_mysql.iam.request_context import describe_request, describe_source
 from aurora_mysql.iam.trust import trusts_service
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE
 from aurora_mysql.manager.services.rds.records import find_cluster
+from aurora_mysql.manager.tables.clusters import AssociatedRole
+from aurora_mysql.manager.tables.document import Document
 
 MAX_ROLES = 5
 _PARAMETERS = "DBClusterIdentifier RoleArn FeatureName"
 RDS = "rds.amazonaws.com"
 
 
-def find_role(document: Document, arn: str) -> hooks.Record | None:
+def find_role(document: Document, arn: str) -> Entity | None:
     return next((role for role in document["iam"].get("roles", {}).values() if role["arn"] == arn), None)
 
 
@@ -37,7 +39,7 @@ def find_problem(manager: Manager, document: Document, arn: str, source_arn: str
     return None
 
 
-def _list_roles(manager: Manager, cluster: ClusterRef) -> list[Params]:
+def _list_roles(manager: Manager, cluster: ClusterRef) -> list[AssociatedRole]:
     """Return the cluster's roles with their current status. A role may have been deleted or changed in IAM."""
     cluster_arn = cluster.attributes["DBClusterArn"]
     return [
@@ -46,7 +48,7 @@ def _list_roles(manager: Manager, cluster: ClusterRef) -> list[Params]:
     ]
 
 
-def _derive_access(manager: Manager, cluster: ClusterRef) -> Settings:
+def _derive_access(manager: Manager, cluster: ClusterRef) -> S3Permissions | None:
     if cluster.is_home:
         return None
     active = (role for role in _list_roles(manager, cluster) if role["Status"] == "ACTIVE")
@@ -62,7 +64,8 @@ async def _view_roles(manager: Manager, cluster: ClusterRef, description: Params
 
 
 hooks.CLUSTER_VIEWS.append(_view_roles)
-SERVICE = Service("rds", settings={S3_ACCESS: _derive_access})
+SERVICE = Service("rds")
+SERVICE.add_settings(S3_ACCESS, _derive_access)
 
 
 @SERVICE.action("AddRoleToDBCluster", _PARAMETERS, CLUSTER_RESOURCE)
@@ -79,7 +82,8 @@ async def add_role(call: Call) -> Params:
             raise ApiError("DBClusterRoleAlreadyExists", f"DBCluster {name} already has the role {arn}.")
         if len(roles) >= MAX_ROLES:
             raise ApiError("DBClusterRoleQuotaExceeded", f"A cluster has at most {MAX_ROLES} roles.")
-        roles.append({"RoleArn": arn, "Status": "ACTIVE"} | ({"FeatureName": feature} if feature else {}))
+        added = AssociatedRole(RoleArn=arn, Status="ACTIVE")
+        roles.append(added | {"FeatureName": feature} if feature else added)
         record_event(document, "db-cluster", name, ["configuration change"], f"Associated the role {arn}")
     return {}
 

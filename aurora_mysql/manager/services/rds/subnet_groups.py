@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from typing import Final
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.ec2.groups import find_group, list_attached_ids, list_groups
 from aurora_mysql.manager.services.ec2.vpc import DEFAULT_VPC, OPEN_VPC, get_vpc_id, list_subnet_zones, list_subnets
@@ -16,13 +17,15 @@ from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import is_open
 from aurora_mysql.manager.services.rds.names import find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.network import SubnetGroup
 
 SERVICE = Service("rds")
 
 MAX_SUBNET_GROUPS, MAX_TEXT_CHARS, MAX_SECURITY_GROUPS_PER_CLUSTER = 50, 255, 16
-#: By name, each group's `description`, `subnets` and `vpc`. The default group, which has the default VPC's
-#: subnets, is not stored.
-_TABLE = "rds.subnet_groups"
+#: By name. The default group, which has the default VPC's subnets, is not stored.
+_TABLE: Final = "rds.subnet_groups"
 _DEFAULT, _KIND = "default", "subgrp"
 _RESOURCE = find_resources(_KIND, "DBSubnetGroupName")
 _MEMBERS = "DBSubnetGroupName DBSubnetGroupDescription SubnetIds"
@@ -39,7 +42,7 @@ def _find_name(manager: Manager, document: Document, text: str) -> str:
 
 
 def _get_vpc(document: Document, name: str) -> str:
-    return str(document[_TABLE].get(name, {}).get("vpc", DEFAULT_VPC))
+    return document[_TABLE][name].get("vpc", DEFAULT_VPC) if name in document[_TABLE] else DEFAULT_VPC
 
 
 def is_open_group(manager: Manager, document: Document, text: str) -> bool:
@@ -50,7 +53,7 @@ def is_open_group(manager: Manager, document: Document, text: str) -> bool:
 def _describe(manager: Manager, document: Document, name: str) -> Params:
     vpc = _get_vpc(document, name)
     zones = {subnet: zone["ZoneName"] for subnet, zone in list_subnet_zones(manager, vpc).items()}
-    record = {"description": _DEFAULT, "subnets": zones} if name == _DEFAULT else document[_TABLE][name]
+    record = SubnetGroup(description=_DEFAULT, subnets=list(zones)) if name == _DEFAULT else document[_TABLE][name]
     return {
         "DBSubnetGroupName": name,
         "DBSubnetGroupDescription": record["description"],
@@ -65,7 +68,7 @@ def _describe(manager: Manager, document: Document, name: str) -> Params:
     }
 
 
-def _build_record(call: Call, description: str) -> Params:
+def _build_record(call: Call, description: str) -> SubnetGroup:
     description = call.params.get("DBSubnetGroupDescription", description)
     if not 0 < len(description) <= MAX_TEXT_CHARS:
         raise InvalidParameter(f"DBSubnetGroupDescription must have 1 to {MAX_TEXT_CHARS} characters.")
@@ -136,8 +139,8 @@ async def delete_subnet_group(call: Call) -> Params:
     return {}
 
 
-def _check_cluster(change: hooks.Change) -> None:
-    attributes = change.attributes
+def _check_cluster(change: hooks.Change[ClusterRecord]) -> None:
+    attributes = change.record["attributes"]
     change.authorize_group(_KIND, "DBSubnetGroupName", attributes["DBSubnetGroup"])
     attributes["DBSubnetGroup"] = _find_name(change.call.manager, change.document, attributes["DBSubnetGroup"])
     if is_open(attributes) and not attributes["VpcSecurityGroups"]:  # without a group, it would accept every client
@@ -150,8 +153,8 @@ def _check_cluster(change: hooks.Change) -> None:
         raise InvalidParameter(f"A cluster has at most {MAX_SECURITY_GROUPS_PER_CLUSTER} security groups.")
 
 
-def _check_instance(change: hooks.Change) -> None:
-    cluster = change.document[CLUSTERS][change.attributes["DBClusterIdentifier"]]
+def _check_instance(change: hooks.Change[InstanceRecord]) -> None:
+    cluster = change.document[CLUSTERS][change.record["attributes"]["DBClusterIdentifier"]]
     change.authorize_group(_KIND, "DBSubnetGroupName", cluster["attributes"]["DBSubnetGroup"])
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.rds.hooks import RESOURCE_KINDS
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("rds")
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from typing import Final
 
 DAY_S = 86_400
-BACKUP_WINDOW, MAINTENANCE_WINDOW = "PreferredBackupWindow", "PreferredMaintenanceWindow"
+BACKUP_WINDOW: Final = "PreferredBackupWindow"
+MAINTENANCE_WINDOW: Final = "PreferredMaintenanceWindow"
 DEFAULTS = {BACKUP_WINDOW: "03:00-03:30", MAINTENANCE_WINDOW: "sun:04:00-sun:04:30"}
 #: Unix time began on a Thursday.
 _DAYS = ("thu", "fri", "sat", "sun", "mon", "tue", "wed")

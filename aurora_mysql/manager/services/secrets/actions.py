@@ -8,14 +8,16 @@ import re
 import time
 import uuid
 
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Manager, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.secrets import records
 from aurora_mysql.manager.services.secrets.random_password import generate_password
-from aurora_mysql.manager.services.secrets.records import CURRENT, SECRETS, Secret
+from aurora_mysql.manager.services.secrets.records import CURRENT, SECRETS
+from aurora_mysql.manager.tables.document import Document, select_fields
+from aurora_mysql.manager.tables.secrets import Secret, SecretSettings, SecretValue
 
 SERVICE = Service("secretsmanager")
 
@@ -25,7 +27,6 @@ _MAX_CHARS = {"Description": 2048, "KmsKeyId": 2048, "ClientRequestToken": 64}
 _MAX_STAGE_CHARS = 256
 _PURGE_INTERVAL_S = 60.0
 _NAME = re.compile(r"[A-Za-z0-9/_+=.@-]{1,512}")
-_RECORDED = ("Description", "KmsKeyId")
 _VALUE_PARAMETERS = "ClientRequestToken SecretString SecretBinary"
 
 
@@ -58,8 +59,8 @@ def _apply_request(document: Document, secret: Secret, params: Params) -> str | 
     for name, max_chars in _MAX_CHARS.items():
         if len(params.get(name, "")) > max_chars:
             raise InvalidParameter(f"{name} is longer than {max_chars} characters.")
-    if recorded := {name: params[name] for name in _RECORDED if name in params}:
-        secret["attributes"] |= {**recorded, "LastChangedDate": time.time()}
+    if recorded := select_fields(SecretSettings, params):
+        secret["attributes"] |= {**secret["attributes"], **recorded, "LastChangedDate": time.time()}
     version_id = None
     if (value := _read_value(params)) is not None:
         version_id = params.get("ClientRequestToken") or str(uuid.uuid4())
@@ -69,7 +70,7 @@ def _apply_request(document: Document, secret: Secret, params: Params) -> str | 
     return version_id
 
 
-def _read_value(params: Params) -> dict[str, str] | None:
+def _read_value(params: Params) -> SecretValue | None:
     text, data = params.get("SecretString"), params.get("SecretBinary")
     if text is not None and data is not None:
         raise InvalidParameter("You can't specify both SecretString and SecretBinary.")
@@ -102,8 +103,9 @@ async def create_secret(call: Call) -> Params:
             raise ApiError("InvalidRequestException", message)
         else:
             # A repeated request succeeds, but must not let a caller who may only create secrets change one.
-            version_id, value = params.get("ClientRequestToken"), _read_value(params)
-            if not value or not value.items() <= secret["versions"].get(version_id, {}).items():
+            version_id, value = params.get("ClientRequestToken", ""), _read_value(params)
+            version = secret["versions"].get(version_id)
+            if not value or version is None or not value.items() <= version.items():
                 raise ApiError("ResourceExistsException", f"The secret {name} already exists.")
             return {**_identify(secret), "VersionId": version_id}
         add_tags(document, secret["attributes"]["ARN"], params.get("Tags", ()))
@@ -131,12 +133,16 @@ async def get_secret_value(call: Call) -> Params:
     secret, stage = _find(call), call.params.get("VersionStage")
     records.require_not_deleted(secret)
     version_id = call.params.get("VersionId") or secret["stages"].get(stage or CURRENT)
-    if version_id not in secret["versions"] or (stage and secret["stages"].get(stage) != version_id):
+    if (
+        version_id is None
+        or version_id not in secret["versions"]
+        or (stage and secret["stages"].get(stage) != version_id)
+    ):
         wanted = f"VersionId: {version_id}" if "VersionId" in call.params else f"staging label: {stage or CURRENT}"
         raise ApiError(
             "ResourceNotFoundException", f"Secrets Manager can't find the specified secret value for {wanted}"
         )
-    version = dict(secret["versions"][version_id])
+    version: Params = dict(secret["versions"][version_id])
     if "SecretBinary" in version:
         version["SecretBinary"] = base64.b64decode(version["SecretBinary"])
     return {

@@ -9,18 +9,19 @@ from __future__ import annotations
 import json
 import time
 import uuid
-from typing import Any
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import list_instances, queue_operation, set_master_password
 from aurora_mysql.manager.services.secrets import records
 from aurora_mysql.manager.services.secrets.random_password import generate_password
-from aurora_mysql.manager.services.secrets.records import CURRENT, PENDING, Secret
+from aurora_mysql.manager.services.secrets.records import CURRENT, PENDING
+from aurora_mysql.manager.tables.clusters import ClusterRecord, OperationArguments
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.secrets import Secret
 
 #: This module has no actions. Importing it extends those of clusters.
 SERVICE = Service("secretsmanager")
@@ -30,15 +31,15 @@ _FINISH_ROTATION = "finish-rotation"
 _PASSWORD_RULES = {"PasswordLength": 32, "ExcludePunctuation": True}
 
 
-def _find_managed_secret(manager: Manager, document: Document, record: hooks.Record) -> Secret | None:
+def _find_managed_secret(manager: Manager, document: Document, record: ClusterRecord) -> Secret | None:
     reference = record["attributes"].get("MasterUserSecret")
     return None if reference is None else records.try_find_secret(manager, document, reference["SecretArn"])
 
 
-def _check_cluster(change: hooks.Change) -> None:
+def _check_cluster(change: hooks.Change[ClusterRecord]) -> None:
     params, manager = change.params, change.call.manager
     if change.is_new:  # a restored cluster doesn't share the secret of its source
-        change.attributes.pop("MasterUserSecret", None)
+        change.record["attributes"].pop("MasterUserSecret", None)
     secret = _find_managed_secret(manager, change.document, change.record)
     is_managed = params.get("ManageMasterUserPassword", secret is not None)
     _validate(change, was_managed=secret is not None, is_managed=is_managed)
@@ -51,7 +52,7 @@ def _check_cluster(change: hooks.Change) -> None:
         _start_rotation(change, secret)
 
 
-def _validate(change: hooks.Change, *, was_managed: bool, is_managed: bool) -> None:
+def _validate(change: hooks.Change[ClusterRecord], *, was_managed: bool, is_managed: bool) -> None:
     params, problem = change.params, None
     key_id = params.get("MasterUserSecretKmsKeyId")
     if is_managed and change.record["is_home"]:
@@ -62,25 +63,23 @@ def _validate(change: hooks.Change, *, was_managed: bool, is_managed: bool) -> N
         problem = "You must specify MasterUserPassword to turn off ManageMasterUserPassword."
     elif not is_managed and (key_id or params.get("RotateMasterUserPassword")):
         problem = "RotateMasterUserPassword and MasterUserSecretKmsKeyId need ManageMasterUserPassword."
-    elif was_managed and key_id and key_id != change.attributes["MasterUserSecret"].get("KmsKeyId"):
+    elif was_managed and key_id and key_id != change.record["attributes"]["MasterUserSecret"].get("KmsKeyId"):
         problem = "You can't change the key of a managed secret."
     if problem is not None:
         raise ApiError("InvalidParameterCombination", problem)
 
 
-def _create_secret(change: hooks.Change) -> None:
-    cluster_arn, key_id = change.attributes["DBClusterArn"], change.params.get("MasterUserSecretKmsKeyId")
-    key = {"KmsKeyId": key_id} if key_id else {}
+def _create_secret(change: hooks.Change[ClusterRecord]) -> None:
+    cluster_arn, key_id = change.record["attributes"]["DBClusterArn"], change.params.get("MasterUserSecretKmsKeyId")
+
     secret = records.add_secret(
-        change.call.manager,
-        change.document,
-        f"rds!cluster-{uuid.uuid4()}",
-        OwningService="rds",
-        **key,
+        change.call.manager, change.document, f"rds!cluster-{uuid.uuid4()}", OwningService="rds"
     )
     arn = secret["attributes"]["ARN"]
     _name_owner(change.document, secret, cluster_arn)
-    change.attributes["MasterUserSecret"] = {"SecretArn": arn, "SecretStatus": "active", **key}
+    change.record["attributes"]["MasterUserSecret"] = {"SecretArn": arn, "SecretStatus": "active"}
+    if key_id:
+        secret["attributes"]["KmsKeyId"] = change.record["attributes"]["MasterUserSecret"]["KmsKeyId"] = key_id
     _set_new_password(change, secret, CURRENT)
 
 
@@ -89,27 +88,27 @@ def _name_owner(document: Document, secret: Secret, cluster_arn: str) -> None:
     add_tags(document, secret["attributes"]["ARN"], [{"Key": "aws:rds:primaryDBClusterArn", "Value": cluster_arn}])
 
 
-def _set_new_password(change: hooks.Change, secret: Secret, stage: str) -> str:
+def _set_new_password(change: hooks.Change[ClusterRecord], secret: Secret, stage: str) -> str:
     """Store a new password in the secret, queue it for the account, and return the id of its version."""
     version_id, password = str(uuid.uuid4()), generate_password(_PASSWORD_RULES)
-    text = json.dumps({"username": change.attributes["MasterUsername"], "password": password})
+    text = json.dumps({"username": change.record["attributes"]["MasterUsername"], "password": password})
     records.add_version(secret, version_id, {"SecretString": text}, [stage])
     set_master_password(change.record, password)
     return version_id
 
 
-def _start_rotation(change: hooks.Change, secret: Secret) -> None:
+def _start_rotation(change: hooks.Change[ClusterRecord], secret: Secret) -> None:
     if PENDING in secret["stages"]:
         raise ApiError("InvalidDBClusterStateFault", "The master password is already being rotated.")
     version_id = _set_new_password(change, secret, PENDING)
-    if list_instances(change.document, change.attributes["DBClusterIdentifier"]):
-        change.attributes["MasterUserSecret"]["SecretStatus"] = "rotating"
+    if list_instances(change.document, change.record["attributes"]["DBClusterIdentifier"]):
+        change.record["attributes"]["MasterUserSecret"]["SecretStatus"] = "rotating"
         queue_operation(change.record, _FINISH_ROTATION, version_id=version_id)
     else:  # the first instance applies the password before it is available
         _promote_pending(change.record, secret)
 
 
-async def _finish_rotation(manager: Manager, cluster: ClusterRef, arguments: dict[str, Any]) -> None:
+async def _finish_rotation(manager: Manager, cluster: ClusterRef, arguments: OperationArguments) -> None:
     async with manager.store.change() as document:
         record = document[CLUSTERS][cluster.identifier]
         secret = _find_managed_secret(manager, document, record)
@@ -117,19 +116,19 @@ async def _finish_rotation(manager: Manager, cluster: ClusterRef, arguments: dic
             _promote_pending(record, secret)
 
 
-def _promote_pending(record: hooks.Record, secret: Secret) -> None:
+def _promote_pending(record: ClusterRecord, secret: Secret) -> None:
     records.move_stage(secret, CURRENT, secret["stages"].pop(PENDING))
     secret["attributes"]["LastRotatedDate"] = time.time()
     record["attributes"]["MasterUserSecret"]["SecretStatus"] = "active"
 
 
-def _remove_secret(manager: Manager, document: Document, record: hooks.Record) -> None:
+def _remove_secret(manager: Manager, document: Document, record: ClusterRecord) -> None:
     if (secret := _find_managed_secret(manager, document, record)) is not None:
         records.remove_secret(document, secret)
     record["attributes"].pop("MasterUserSecret", None)
 
 
-def _follow_rename(manager: Manager, document: Document, record: hooks.Record, _old_name: str) -> None:
+def _follow_rename(manager: Manager, document: Document, record: ClusterRecord, _old_name: str) -> None:
     if (secret := _find_managed_secret(manager, document, record)) is not None:
         _name_owner(document, secret, record["attributes"]["DBClusterArn"])
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import secrets
 import string
 
-from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.core.models import Params
 
 MAX_PASSWORD_CHARS = 4096
 _CLASSES = {

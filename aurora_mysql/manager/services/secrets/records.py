@@ -1,8 +1,4 @@
-"""Find and change the records of secrets.
-
-A record has `attributes` with the member names of DescribeSecret, `versions` by id, oldest first, and `stages`, which
-maps each staging label to a version id. A version has CreatedDate, and SecretString or SecretBinary in base64.
-"""
+"""Find and change the records of secrets."""
 
 from __future__ import annotations
 
@@ -10,26 +6,25 @@ import json
 import secrets
 import string
 import time
-from typing import Any
+from typing import Final, Unpack
 
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.secrets import Secret, SecretAttributes, SecretValue
 
-SECRETS = "secretsmanager.secrets"
+SECRETS: Final = "secretsmanager.secrets"
 CURRENT, PREVIOUS, PENDING = "AWSCURRENT", "AWSPREVIOUS", "AWSPENDING"
 MAX_STAGES, MAX_DEPRECATED_VERSIONS = 20, 5
 #: Secrets share the manager's state with all other resources, and must leave room for them.
 MAX_TOTAL_BYTES = 2 << 20
 _SUFFIX_CHARS = 6
 
-Secret = dict[str, Any]
-
 
 def try_find_secret(manager: Manager, document: Document, text: str) -> Secret | None:
     """Return the secret with this name, ARN, or ARN without its random suffix."""
-    table: dict[str, Secret] = document[SECRETS]
+    table = document[SECRETS]
     name = text.removeprefix(manager.format_arn("secretsmanager", "secret:"))
     secret = table.get(name[: -_SUFFIX_CHARS - 1])
     return secret if secret is not None and secret["attributes"]["ARN"] == text else table.get(name)
@@ -45,7 +40,7 @@ def find_secret(manager: Manager, document: Document, text: str) -> Secret:
 def resolve_secret_arn(manager: Manager, text: str) -> str:
     """Return the ARN on which a caller needs permission. A secret that doesn't exist gets a placeholder suffix."""
     if (secret := try_find_secret(manager, manager.document, text)) is not None:
-        return str(secret["attributes"]["ARN"])
+        return secret["attributes"]["ARN"]
     return text if text.startswith("arn:") else manager.format_arn("secretsmanager", f"secret:{text}-000000")
 
 
@@ -55,11 +50,11 @@ def require_not_deleted(secret: Secret) -> None:
         raise ApiError("InvalidRequestException", message)
 
 
-def add_secret(manager: Manager, document: Document, name: str, **attributes: Any) -> Secret:
+def add_secret(manager: Manager, document: Document, name: str, **attributes: Unpack[SecretAttributes]) -> Secret:
     suffix = "".join(secrets.choice(string.ascii_letters) for _ in range(_SUFFIX_CHARS))
     arn, now_s = manager.format_arn("secretsmanager", f"secret:{name}-{suffix}"), time.time()
     attributes |= {"ARN": arn, "Name": name, "CreatedDate": now_s, "LastChangedDate": now_s}
-    secret = document[SECRETS][name] = {"attributes": attributes, "versions": {}, "stages": {}}
+    secret = document[SECRETS][name] = Secret(attributes=attributes, versions={}, stages={})
     return secret
 
 
@@ -68,7 +63,7 @@ def remove_secret(document: Document, secret: Secret) -> None:
     del document[SECRETS][secret["attributes"]["Name"]]
 
 
-def add_version(secret: Secret, version_id: str, value: dict[str, str], stages: list[str]) -> None:
+def add_version(secret: Secret, version_id: str, value: SecretValue, stages: list[str]) -> None:
     """Add a version. Repeating a request changes nothing, and the first version always becomes AWSCURRENT."""
     if (existing := secret["versions"].get(version_id)) is not None:
         if not value.items() <= existing.items():

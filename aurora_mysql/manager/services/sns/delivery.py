@@ -16,10 +16,10 @@ from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.messages import build_request
-from aurora_mysql.manager.services.sns.outbox import Message
 from aurora_mysql.manager.services.sns.own_url import OwnUrl
 from aurora_mysql.manager.services.sns.records import SUBSCRIPTIONS
 from aurora_mysql.manager.services.sns.sender import NoAnswerError, Sender
+from aurora_mysql.manager.tables.notifications import Message
 
 log = logging.getLogger(__name__)
 

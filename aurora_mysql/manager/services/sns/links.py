@@ -8,9 +8,9 @@ import uuid
 from aiohttp import web
 
 from aurora_mysql.manager.api import form_protocol
-from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.models import load_model
+from aurora_mysql.manager.core.models import Params, load_model
 from aurora_mysql.manager.services.sns.messages import CERTIFICATE_PATH
 from aurora_mysql.manager.services.sns.signing import SIGNER
 

@@ -6,10 +6,12 @@ import json
 from datetime import UTC, datetime
 from urllib.parse import urlencode
 
-from aurora_mysql.manager.core.store import Document
-from aurora_mysql.manager.services.sns.outbox import CONFIRMATION, Message
+from aurora_mysql.manager.core.models import Params
+from aurora_mysql.manager.services.sns.outbox import CONFIRMATION
 from aurora_mysql.manager.services.sns.records import SUBSCRIPTIONS, TOPICS
 from aurora_mysql.manager.services.sns.signing import SIGNER, sign
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.notifications import Message
 
 CERTIFICATE_PATH = "/SimpleNotificationService.pem"
 
@@ -28,7 +30,7 @@ def build_request(document: Document, arn: str, message: Message, manager_url: s
         "x-amz-sns-message-id": message["id"],
         "x-amz-sns-topic-arn": topic,
     }
-    body = {
+    body: Params = {
         "Type": message["type"],
         "MessageId": message["id"],
         "TopicArn": topic,

@@ -12,28 +12,27 @@ import time
 import uuid
 from collections import Counter, defaultdict, deque
 from collections.abc import Collection
-from typing import Any
+from typing import Final, Unpack
 
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.sns.records import SUBSCRIPTIONS, list_confirmed
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.notifications import Message, MessageContent, NotificationOptions
 
 log = logging.getLogger(__name__)
 
-#: Has `id`, `type`, `topic`, `time_s`, `text`, `waiting` and `size_bytes`. A notification also has `subject`,
-#: `attributes` and `texts`, which replaces `text` by protocol. If `text` is a JSON object, `links` can
-#: add members to it: it has their paths on the manager, whose address depends on the subscriber.
-Message = dict[str, Any]
 
 NOTIFICATION, CONFIRMATION = "Notification", "SubscriptionConfirmation"
 MAX_QUEUE_BYTES, MAX_BACKLOG_BYTES = 1 << 20, 256 << 10
-_TABLE = "sns.outbox"
+_TABLE: Final = "sns.outbox"
 
 
-def publish(document: Document, topic: str, subject: str | None, text: str, **fields: Any) -> str:
+def publish(
+    document: Document, topic: str, subject: str | None, text: str, **fields: Unpack[NotificationOptions]
+) -> str:
     """Queue a notification for a topic's confirmed subscribers, inside a `store.change()`. Return its id."""
     # The text of an operating system's error may contain bytes that are not UTF-8.
     text = text.encode(errors="replace").decode()
-    content = {"subject": subject, "text": text, "attributes": {}, "texts": {}, **fields}
+    content: MessageContent = {"subject": subject, "text": text, "attributes": {}, "texts": {}, **fields}
     return _add(document, NOTIFICATION, topic, list_confirmed(document, topic), content)
 
 
@@ -72,19 +71,28 @@ def remove(document: Document, subscription: str, ids: Collection[str] | None = 
 
 
 def _list_messages(document: Document) -> list[Message]:
-    messages: list[Message] = document[_TABLE].get("messages", [])
-    return messages
+    return document[_TABLE].get("messages", [])
 
 
 def _store(document: Document, messages: list[Message]) -> None:
     document[_TABLE] = {"messages": messages} if messages else {}
 
 
-def _add(document: Document, kind: str, topic: str, waiting: list[str], content: dict[str, Any]) -> str:
+def _add(document: Document, kind: str, topic: str, waiting: list[str], content: MessageContent) -> str:
     message_id = str(uuid.uuid4())
     if waiting:
-        message = {"id": message_id, "type": kind, "topic": topic, "time_s": time.time(), "waiting": waiting, **content}
-        message["size_bytes"] = len(json.dumps(message))
+        message: Message = {
+            "id": message_id,
+            "type": kind,
+            "topic": topic,
+            "time_s": time.time(),
+            "waiting": waiting,
+            **content,
+            "size_bytes": 0,
+        }
+        message["size_bytes"] = len(
+            json.dumps({name: value for name, value in message.items() if name != "size_bytes"})
+        )
         _store(document, _trim(document, [*_list_messages(document), message]))
     return message_id
 

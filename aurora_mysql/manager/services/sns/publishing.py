@@ -6,8 +6,9 @@ import base64
 import json
 import re
 
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.delivery import Dispatcher
 from aurora_mysql.manager.services.sns.records import get_topic

@@ -6,21 +6,22 @@ import base64
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
-from typing import Any, cast
+from typing import Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
-#: Has `key` and `certificate` in PEM, from the creation of the first topic on.
-SIGNER = "sns.signer"
+from aurora_mysql.manager.tables.notifications import Signer
+
+SIGNER: Final = "sns.signer"
 #: By SignatureVersion.
 DIGESTS = {"1": hashes.SHA1(), "2": hashes.SHA256()}
 _SIGNED_FIELDS = ("Message", "MessageId", "Subject", "SubscribeURL", "Timestamp", "Token", "TopicArn", "Type")
 _VALIDITY = timedelta(days=100 * 365)
 
 
-def generate_signer() -> dict[str, str]:
+def generate_signer() -> Signer:
     """Return the content of the table SIGNER. This takes up to a second."""
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "aurora-mysql notifications")])
@@ -34,10 +35,10 @@ def generate_signer() -> dict[str, str]:
     }
 
 
-def sign(body: Mapping[str, Any], key_pem: str) -> str:
+def sign(body: Mapping[str, object], key_pem: str) -> str:
     """Return the Signature of a message's JSON fields, as SNS computes it."""
     text = "".join(f"{name}\n{body[name]}\n" for name in _SIGNED_FIELDS if name in body)
-    signature = _load_key(key_pem).sign(text.encode(), padding.PKCS1v15(), DIGESTS[body["SignatureVersion"]])
+    signature = _load_key(key_pem).sign(text.encode(), padding.PKCS1v15(), DIGESTS[str(body["SignatureVersion"])])
     return base64.b64encode(signature).decode()
 
 
@@ -45,4 +46,5 @@ def sign(body: Mapping[str, Any], key_pem: str) -> str:
 def _load_key(pem: str) -> rsa.RSAPrivateKey:
     # Validating our own key would block the event loop.
     key = serialization.load_pem_private_key(pem.encode(), None, unsafe_skip_rsa_key_validation=True)
-    return cast(rsa.RSAPrivateKey, key)
+    assert isinstance(key, rsa.RSAPrivateKey)
+    return key

@@ -8,19 +8,20 @@ import uuid
 from collections.abc import Mapping
 
 from aurora_mysql.cluster.state.webhook_urls import MAX_URL_CHARS, hide_password, is_allowed, try_parse_url
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.delivery import Dispatcher
 from aurora_mysql.manager.services.sns.records import (
     SUBSCRIPTIONS,
-    Record,
     find_topic_arn,
     get_topic,
     list_subscriptions,
 )
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.manager.tables.notifications import Subscription
 
 SERVICE = Service("sns")
 
@@ -34,24 +35,23 @@ def _find_own_topic(call: Call) -> list[str]:
     return [call.params["SubscriptionArn"].rpartition(":")[0] or "*"]
 
 
-def _get_subscription(document: Document, arn: str) -> Record:
+def _get_subscription(document: Document, arn: str) -> Subscription:
     if arn not in document[SUBSCRIPTIONS]:
         raise ApiError("NotFound", f"The subscription {arn[:400]} does not exist.", status=404)
-    record: Record = document[SUBSCRIPTIONS][arn]
-    return record
+    return document[SUBSCRIPTIONS][arn]
 
 
-def _convert_attributes(attributes: Mapping[str, str]) -> Record:
-    """Return the fields of a subscription's record that these attributes set."""
-    fields = {}
+def _parse_raw_delivery(attributes: Mapping[str, str]) -> bool | None:
+    """Return RawMessageDelivery, the only supported attribute, or None if it is absent. Raises InvalidParameter."""
+    is_raw = None
     for name, value in attributes.items():
         if name == "RawMessageDelivery":
             if value.lower() not in ("true", "false"):
                 raise InvalidParameter("RawMessageDelivery must be true or false.")
-            fields["is_raw"] = value.lower() == "true"
+            is_raw = value.lower() == "true"
         elif name not in _UNSUPPORTED or value not in ("", "{}"):
             raise InvalidParameter(f"aurora-mysql does not support the subscription attribute {name[:100]}.")
-    return fields
+    return is_raw
 
 
 def _check_endpoint(protocol: str, endpoint: str, destinations: str) -> None:
@@ -76,13 +76,13 @@ async def subscribe(call: Call) -> Params:
     params = call.params
     topic, protocol, endpoint = params["TopicArn"], params["Protocol"], params.get("Endpoint", "")
     _check_endpoint(protocol, endpoint, call.manager.config.notification_destinations)
-    fields = _convert_attributes(params.get("Attributes", {}))
+    is_raw = _parse_raw_delivery(params.get("Attributes", {}))
     async with call.manager.store.change() as document:
         get_topic(document, topic)
         same = (arn for arn, record in list_subscriptions(document, topic).items() if record["endpoint"] == endpoint)
-        arn = next(same, None) or _add_subscription(document, topic, protocol, endpoint, fields)
+        arn = next(same, None) or _add_subscription(document, topic, protocol, endpoint, is_raw=bool(is_raw))
         record = document[SUBSCRIPTIONS][arn]
-        if not fields.items() <= record.items():
+        if is_raw not in (None, record["is_raw"]):
             raise InvalidParameter("The subscription already exists with other attributes.")
         if not record["is_confirmed"]:
             if record["token_expiry_s"] < time.time():
@@ -93,7 +93,7 @@ async def subscribe(call: Call) -> Params:
     return {"SubscriptionArn": arn if is_shown else "pending confirmation"}
 
 
-def _add_subscription(document: Document, topic: str, protocol: str, endpoint: str, fields: Record) -> str:
+def _add_subscription(document: Document, topic: str, protocol: str, endpoint: str, *, is_raw: bool) -> str:
     if len(document[SUBSCRIPTIONS]) >= MAX_SUBSCRIPTIONS:
         raise ApiError("SubscriptionLimitExceeded", f"There can be at most {MAX_SUBSCRIPTIONS} subscriptions.")
     arn = f"{topic}:{uuid.uuid4()}"
@@ -101,13 +101,12 @@ def _add_subscription(document: Document, topic: str, protocol: str, endpoint: s
         "topic": topic,
         "protocol": protocol,
         "endpoint": endpoint,
-        "is_raw": False,
+        "is_raw": is_raw,
         "is_confirmed": False,
         "was_authenticated": False,
         "token": "",
         "token_expiry_s": 0,
         "dropped": 0,
-        **fields,
     }
     return arn
 
@@ -120,7 +119,7 @@ async def confirm_subscription(call: Call) -> Params:
     if not call.manager.document[SUBSCRIPTIONS][arn]["is_confirmed"]:
         async with call.manager.store.change() as document:
             if not (record := _get_subscription(document, arn))["is_confirmed"]:
-                record.update(is_confirmed=True, was_authenticated=call.principal is not None)
+                record |= {"is_confirmed": True, "was_authenticated": call.principal is not None}
                 outbox.remove(document, arn)
     return {"SubscriptionArn": arn}
 
@@ -160,7 +159,7 @@ async def list_subscriptions_by_topic(call: Call) -> Params:
     return _list_page(call, list_subscriptions(document, topic))
 
 
-def _list_page(call: Call, records: Mapping[str, Record]) -> Params:
+def _list_page(call: Call, records: Mapping[str, Subscription]) -> Params:
     page = paginate(call.params, "Subscriptions", list(records), lambda arn: (arn,), token="NextToken")
     listed = [
         _describe(call, arn if records[arn]["is_confirmed"] else "PendingConfirmation", records[arn])
@@ -169,7 +168,7 @@ def _list_page(call: Call, records: Mapping[str, Record]) -> Params:
     return page | {"Subscriptions": listed}
 
 
-def _describe(call: Call, arn: str, record: Record) -> dict[str, str]:
+def _describe(call: Call, arn: str, record: Subscription) -> dict[str, str]:
     return {
         "SubscriptionArn": arn,
         "Owner": call.manager.account,
@@ -200,7 +199,9 @@ async def get_subscription_attributes(call: Call) -> Params:
 
 @SERVICE.action("SetSubscriptionAttributes", "SubscriptionArn AttributeName AttributeValue", _find_own_topic)
 async def set_subscription_attributes(call: Call) -> Params:
-    fields = _convert_attributes({call.params["AttributeName"]: call.params.get("AttributeValue", "")})
+    is_raw = _parse_raw_delivery({call.params["AttributeName"]: call.params.get("AttributeValue", "")})
     async with call.manager.store.change() as document:
-        _get_subscription(document, call.params["SubscriptionArn"]).update(fields)
+        record = _get_subscription(document, call.params["SubscriptionArn"])
+        if is_raw is not None:
+            record["is_raw"] = is_raw
     return {}

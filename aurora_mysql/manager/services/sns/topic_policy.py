@@ -7,14 +7,14 @@ which it has a condition on the source.
 from __future__ import annotations
 
 import json
-from typing import Any
 
 from aurora_mysql.iam.conditions import parse_conditions
 from aurora_mysql.iam.policies import Patterns, list_services, list_texts
 from aurora_mysql.iam.request_context import RequestContext, describe_source
 from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.sns.records import PUBLISH, TOPICS
+from aurora_mysql.manager.tables.document import Document
+from aurora_mysql.util.json_types import JsonObject, JsonValue
 
 MAX_POLICY_CHARS = 8192
 _ELEMENTS = frozenset(("Sid", "Effect", "Principal", "Action", "Resource", "Condition"))
@@ -46,7 +46,11 @@ def admits_source(document: Document, topic: str, service: str, source_arn: str)
     if topic not in document[TOPICS]:
         return False
     account = document["iam"]["account"]
-    statements = [one for one in _list_statements(document[TOPICS][topic]["Policy"]) if _covers(one, service)]
+    statements = [
+        one
+        for one in _list_statements(document[TOPICS][topic]["Policy"])
+        if isinstance(one, dict) and _covers(one, service)
+    ]
     if not any(_restricts(statement, account) for statement in statements):
         return True
     context = describe_source(source_arn) | RequestContext({"aws:principalaccount": (account,)})
@@ -57,18 +61,18 @@ def admits_source(document: Document, topic: str, service: str, source_arn: str)
     )
 
 
-def _list_statements(text: str) -> list[Any]:
+def _list_statements(text: str) -> list[JsonValue]:
     statements = json.loads(text, object_pairs_hook=_build_object)["Statement"]
     return statements if isinstance(statements, list) else [statements]
 
 
-def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _build_object(pairs: list[tuple[str, JsonValue]]) -> JsonObject:
     if len(members := dict(pairs)) < len(pairs):
         raise ValueError("a repeated key could hide a Deny")
     return members
 
 
-def _restricts(statement: dict[str, Any], account: str) -> bool:
+def _restricts(statement: JsonObject, account: str) -> bool:
     """Return True if a statement has a condition other than those that always hold."""
     condition = statement.get("Condition", {})
     return not isinstance(condition, dict) or not all(
@@ -79,7 +83,7 @@ def _restricts(statement: dict[str, Any], account: str) -> bool:
     )
 
 
-def _check_restriction(statement: dict[str, Any]) -> None:
+def _check_restriction(statement: JsonObject) -> None:
     try:
         conditions = parse_conditions(statement["Condition"])
     except ValueError as error:
@@ -96,13 +100,13 @@ def _check_restriction(statement: dict[str, Any]) -> None:
         )
 
 
-def _covers(statement: dict[str, Any], service: str) -> bool:
+def _covers(statement: JsonObject, service: str) -> bool:
     return not {service, "*"}.isdisjoint(list_services(statement.get("Principal"))) and _names_publish(statement)
 
 
-def _names_publish(statement: dict[str, Any]) -> bool:
+def _names_publish(statement: JsonObject) -> bool:
     return bool(Patterns(tuple(map(str.lower, list_texts(statement.get("Action"))))).matches(PUBLISH.lower()))
 
 
-def _holds(block: Any, context: RequestContext) -> bool:
+def _holds(block: JsonValue, context: RequestContext) -> bool:
     return all(condition.evaluate(context) for condition in parse_conditions(block))

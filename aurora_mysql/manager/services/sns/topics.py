@@ -6,10 +6,10 @@ import asyncio
 import re
 
 from aurora_mysql.manager.core import tags
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.records import (
     SUBSCRIPTIONS,
@@ -21,6 +21,7 @@ from aurora_mysql.manager.services.sns.records import (
 )
 from aurora_mysql.manager.services.sns.signing import SIGNER, generate_signer
 from aurora_mysql.manager.services.sns.topic_attributes import build_defaults, check_attribute
+from aurora_mysql.manager.tables.document import Document
 
 SERVICE = Service("sns")
 

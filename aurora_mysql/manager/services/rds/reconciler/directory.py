@@ -9,32 +9,26 @@ import shutil
 import tomllib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
-from aurora_mysql.cluster.state.config import SECTIONS, ClusterConfig, InstanceSpec
+from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, write_atomically
 from aurora_mysql.cluster.state.manager_dir import MANAGED_CONFIG
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.addresses import get_routing_address, is_open
 from aurora_mysql.manager.services.rds.engines import POSTGRESQL, get_mysql_port
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.records import get_process_id
 from aurora_mysql.manager.services.rds.renames import build_identity
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
+from aurora_mysql.manager.tables.clusters import InstanceRecord
+from aurora_mysql.manager.tables.document import Document
 from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume
 
 log = logging.getLogger(__name__)
-
-#: The manager's clusters take these sections from the manager's own configuration. Open ones take [tls] too.
-_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover", "backup", "s3", "load")
-#: The first would give all clusters the same files. The API sets the others for each cluster.
-_NOT_INHERITED = ("secure_file_dir", "backup_retention_s", "backtrack_window_s")
 
 
 def find_config_path(directory: DataDir) -> Path:
@@ -53,7 +47,7 @@ def create_empty(directory: DataDir, password: str, key: str) -> None:
     directory.save(state)
 
 
-def configure(cluster: ClusterRef, instances: Sequence[Record], inherited: ClusterConfig) -> None:
+def configure(cluster: ClusterRef, instances: Sequence[InstanceRecord], inherited: ClusterConfig) -> None:
     """Write cluster.toml and the members for the next start. No supervisor may run.
 
     A cluster without members starts with only its oldest instance, which thereby becomes the writer.
@@ -72,7 +66,9 @@ def configure(cluster: ClusterRef, instances: Sequence[Record], inherited: Clust
         write_atomically(find_config_path(directory), _format_config(cluster, inherited))
 
 
-def configure_part(cluster: ClusterRef, instances: Sequence[Record], inherited: ClusterConfig, port: int) -> None:
+def configure_part(
+    cluster: ClusterRef, instances: Sequence[InstanceRecord], inherited: ClusterConfig, port: int
+) -> None:
     """Prepare the start of this machine's part of a cluster that spans machines. It has exactly these instances."""
     directory = cluster.directory
     directory.prepare_run()
@@ -151,7 +147,7 @@ def _set_ports(cluster: ClusterRef, specs: Sequence[InstanceSpec]) -> list[Insta
     return [dataclasses.replace(spec, port=get_mysql_port(cluster.attributes)) for spec in specs]
 
 
-def _build_spec(record: Record) -> InstanceSpec:
+def _build_spec(record: InstanceRecord) -> InstanceSpec:
     endpoint, tier = record["attributes"]["Endpoint"], record["attributes"]["PromotionTier"]
     return InstanceSpec(get_process_id(record), endpoint["Address"], endpoint["Port"], tier)
 
@@ -168,7 +164,7 @@ def _describe_identity(cluster: ClusterRef) -> dict[str, dict[str, str]]:
 def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
     attributes = cluster.attributes
     identity, port = _describe_identity(cluster), get_mysql_port(attributes)
-    sections: dict[str, dict[str, Any]] = {
+    sections: dict[str, dict[str, object]] = {
         "cluster": {**identity["cluster"], "log_level": inherited.log_level, "log_bytes": inherited.log_bytes},
         "endpoints": {**identity["endpoints"], "port": port, "reader_port": port, "routing_port": port},
         "admin": {"user": attributes["MasterUsername"]},
@@ -182,11 +178,8 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
         sections["endpoints"] |= dict.fromkeys(("postgresql_port", "postgresql_reader_port"), attributes["Port"])
     if inherited.cluster_backups and inherited.chunk_store_key:
         sections["chunk_store"] = {"key": inherited.chunk_store_key}
-    for section in (*_INHERITED_SECTIONS, *(["tls"] if is_open(attributes) else [])):
-        fields = SECTIONS[section].items()
-        given = inherited.said.difference(_NOT_INHERITED)
-        values = {key: getattr(inherited, field) for key, field in fields if field in given}
-        sections[section] = sections.get(section, {}) | values
+    for setting, value in inherited.list_inherited(is_open=is_open(attributes)):
+        sections.setdefault(setting.section.name, {})[setting.key] = value
     return _format_sections(sections)
 
 

@@ -8,13 +8,12 @@ import os
 import signal
 import subprocess
 import time
-from typing import Any
 
 from aurora_mysql.cluster.commands.background import DETACHED_VARIABLE
 from aurora_mysql.cluster.fleet.sidecars import STORAGE
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, process_start_time
+from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, ProcessInfo, process_start_time
 from aurora_mysql.cluster.supervisor.shutdown import list_processes, stop_cluster
 from aurora_mysql.manager.services.rds.reconciler.directory import find_config_path
 from aurora_mysql.util.subprocesses import module_command
@@ -52,7 +51,7 @@ async def stop_processes(directory: DataDir, timeout_s: float) -> None:
         raise
 
 
-def _is_alive(process_info: dict[str, Any]) -> bool:
+def _is_alive(process_info: ProcessInfo) -> bool:
     return bool(process_start_time(process_info["pid"]) == process_info["start_time"])
 
 
@@ -91,7 +90,7 @@ class Launcher:
             # Registered at once, so that `aurora-mysql stop` and the next manager find it while it is still loading.
             directory.register_process("supervisor", 0, child.pid)
             deadline_s = time.monotonic() + _TIMEOUT_S
-            while not (directory.find_process("supervisor") or {}).get("control_port"):
+            while not directory.find_control_port("supervisor"):
                 if child.poll() is not None:
                     lines = os.pread(errors.fileno(), _MAX_ERROR_BYTES, 0).decode(errors="replace").splitlines()
                     raise ControlError(lines[-1] if lines else f"the supervisor exited with code {child.returncode}")

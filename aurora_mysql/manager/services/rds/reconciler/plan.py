@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.cluster.process.status_document import StatusDocument
 from aurora_mysql.manager.services.rds.observer import (
-    Status,
     find_writer,
     index_members,
     is_serving,
     list_serving_readers,
 )
 from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 
 
 class Kind(Enum):
@@ -58,11 +58,11 @@ class Observation:
 
     has_processes: bool = False
     has_supervisor: bool = False
-    status: Status | None = None
+    status: StatusDocument | None = None
     is_outdated: bool = False
 
 
-def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation) -> Iterator[Step]:
+def plan_steps(cluster: ClusterRecord, instances: Sequence[InstanceRecord], seen: Observation) -> Iterator[Step]:
     """Yield the steps that are possible now, most urgent first. After one step, the caller must observe again."""
     status = cluster["attributes"]["Status"]
     deleting = [_name(record) for record in instances if _status(record) == "deleting"]
@@ -87,7 +87,7 @@ def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation) 
             yield Step(Kind.MARK_STOPPED if status == "stopping" else Kind.MARK_STARTED)
 
 
-def is_settled(cluster: Record, instances: Sequence[Record]) -> bool:
+def is_settled(cluster: ClusterRecord, instances: Sequence[InstanceRecord]) -> bool:
     """Return True if the records wait for nothing, so that the cluster needs only an occasional look."""
     status = cluster["attributes"]["Status"]
     if status != "available" or not instances:
@@ -95,7 +95,9 @@ def is_settled(cluster: Record, instances: Sequence[Record]) -> bool:
     return not cluster["operations"] and all(_status(record) == "available" for record in instances)
 
 
-def plan_running(cluster: Record, instances: Sequence[Record], status: Status | None) -> Iterator[Step]:
+def plan_running(
+    cluster: ClusterRecord, instances: Sequence[InstanceRecord], status: StatusDocument | None
+) -> Iterator[Step]:
     """Yield the steps for a cluster whose supervisor should be running."""
     if status is None:
         return
@@ -125,7 +127,9 @@ def plan_running(cluster: Record, instances: Sequence[Record], status: Status | 
         yield Step(Kind.MARK_STARTED)
 
 
-def _plan_instance(record: Record, instances: Sequence[Record], status: Status, *, is_usable: bool) -> Iterator[Step]:
+def _plan_instance(
+    record: InstanceRecord, instances: Sequence[InstanceRecord], status: StatusDocument, *, is_usable: bool
+) -> Iterator[Step]:
     name, restart = _name(record), record.get("restart")
     member = index_members(status)[name]
     if _status(record) == "available":
@@ -148,9 +152,9 @@ def _plan_instance(record: Record, instances: Sequence[Record], status: Status, 
         yield Step(Kind.FAIL_OVER if list_serving_readers(status) else Kind.REBOOT, name)
 
 
-def _name(instance: Record) -> str:
-    return str(instance["attributes"]["DBInstanceIdentifier"])
+def _name(instance: InstanceRecord) -> str:
+    return instance["attributes"]["DBInstanceIdentifier"]
 
 
-def _status(instance: Record) -> str:
-    return str(instance["attributes"]["DBInstanceStatus"])
+def _status(instance: InstanceRecord) -> str:
+    return instance["attributes"]["DBInstanceStatus"]

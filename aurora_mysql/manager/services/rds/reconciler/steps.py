@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
-from typing import Any
 
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
-from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import get_routing_address
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
@@ -27,6 +27,8 @@ from aurora_mysql.manager.services.rds.reconciler.operations import REQUEST_TIME
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.services.rds.restart_events import RestartReporter
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceEndpoint
+from aurora_mysql.manager.tables.document import Document
 
 #: By the status that ends, an instance's event.
 _INSTANCE_EVENTS = {
@@ -54,13 +56,15 @@ class StepRunner:
                 Kind.NOTE_WRITER: self._note_writer,
                 Kind.ADD_INSTANCE: self._add_instance,
                 Kind.REMOVE_INSTANCE: lambda name: self._request(
-                    "instance_remove", id=self.cluster.get_process_id(name)
+                    SupervisorRpc.instance_remove(id=self.cluster.get_process_id(name))
                 ),
                 Kind.FORGET_INSTANCE: self._forget_instance,
                 Kind.SET_TIER: self._set_tier,
                 Kind.NOTE_PID: self._note_pid,
-                Kind.REBOOT: lambda name: self._request("instance_reboot", id=self.cluster.get_process_id(name)),
-                Kind.FAIL_OVER: lambda _: self._request("failover", target=None),
+                Kind.REBOOT: lambda name: self._request(
+                    SupervisorRpc.instance_reboot(id=self.cluster.get_process_id(name))
+                ),
+                Kind.FAIL_OVER: lambda _: self._request(SupervisorRpc.failover(target=None)),
                 Kind.MARK_AVAILABLE: self._mark_available,
             }[step.kind](step.instance)
         else:
@@ -75,12 +79,11 @@ class StepRunner:
             }[step.kind]()
 
     @property
-    def _record(self) -> hooks.Record:
-        record: hooks.Record = self.document[CLUSTERS][self.cluster.identifier]
-        return record
+    def _record(self) -> ClusterRecord:
+        return self.document[CLUSTERS][self.cluster.identifier]
 
-    async def _request(self, op: str, **args: Any) -> None:
-        await self.cluster.call("supervisor", op, timeout_s=REQUEST_TIMEOUT_S, **args)
+    async def _request(self, request: Request[object]) -> None:
+        await self.cluster.call("supervisor", request, timeout_s=REQUEST_TIMEOUT_S)
 
     async def _publish_settings(self) -> None:
         await self.manager.get_component(SettingsPublisher).publish(self.cluster.identifier)
@@ -181,22 +184,23 @@ class StepRunner:
 
     async def _add_instance(self, name: str) -> None:
         attributes = self.document[INSTANCES][name]["attributes"]
-        endpoint = attributes.get("Endpoint", {"Address": "", "Port": 0})
+        endpoint = attributes.get("Endpoint", InstanceEndpoint(Address="", Port=0))
         await self._publish_settings()
         port = self.cluster.attributes.get("MysqlPort", endpoint["Port"])
         await self._request(
-            "instance_add",
-            id=self.cluster.get_process_id(name),
-            host=endpoint["Address"],
-            port=port,
-            tier=attributes["PromotionTier"],
+            SupervisorRpc.instance_add(
+                id=self.cluster.get_process_id(name),
+                host=endpoint["Address"],
+                port=port,
+                tier=attributes["PromotionTier"],
+            )
         )
 
     async def _set_tier(self, name: str) -> None:
         await self._request(
-            "instance_modify",
-            id=self.cluster.get_process_id(name),
-            tier=self.document[INSTANCES][name]["attributes"]["PromotionTier"],
+            SupervisorRpc.instance_modify(
+                id=self.cluster.get_process_id(name), tier=self.document[INSTANCES][name]["attributes"]["PromotionTier"]
+            )
         )
 
     async def _forget_instance(self, name: str) -> None:
@@ -211,10 +215,10 @@ class StepRunner:
     async def _note_pid(self, name: str) -> None:
         """Note the process that has to go. Any later one has read the settings, because they are published first."""
         await self._publish_settings()
-        member = index_members(await self.cluster.fetch_status()).get(name, {})
+        member = index_members(await self.cluster.fetch_status()).get(name)
         async with self.manager.store.change() as document:
             if document[INSTANCES].get(name) == self.document[INSTANCES][name]:
-                document[INSTANCES][name]["restart"]["pid"] = member.get("pid")
+                document[INSTANCES][name]["restart"]["pid"] = None if member is None else member["pid"]
 
     async def _mark_available(self, name: str) -> None:
         planned = self.document[INSTANCES][name]

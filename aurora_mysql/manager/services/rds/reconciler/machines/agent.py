@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
+from typing import Final
 
 from aurora_mysql.cluster.fleet.join import NodeOptions, Token, join
 from aurora_mysql.cluster.fleet.sidecars import STORAGE, Sidecar, build_command
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import MachinesRpc, SupervisorRpc
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S, has_processes
@@ -16,27 +18,28 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.machine_requests import MachineRequest
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
-from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.reconciler import directory
 from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, is_running, stop_processes
 from aurora_mysql.manager.services.rds.reconciler.machines.plan import TOKEN_LIFETIME_S, list_kept, should_run
-from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PART, REQUEST_TIMEOUT_S
+from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PART, REQUEST_TIMEOUT_S, PartState
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, get_process_id, list_instances
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 from aurora_mysql.network.node_directory import NodeDirectory
 
 log = logging.getLogger(__name__)
 
 #: The table with the resource ids of deleted clusters. A directory is never removed merely because it has no record.
-DELETED = "rds.deleted"
+DELETED: Final = "rds.deleted"
 #: Asks a machine for a token with which the others can join the cluster with a resource id.
-INVITE = "invite"
+INVITE = MachineRequest[str, str]("invite")
 _INTERVAL_S = 1.0
 
 
-def describe_node(manager: Manager, cluster: ClusterRef, record: Record) -> tuple[ClusterConfig, NodeOptions]:
+def describe_node(manager: Manager, cluster: ClusterRef, record: ClusterRecord) -> tuple[ClusterConfig, NodeOptions]:
     """Return the settings with which this machine founds or joins a cluster."""
     own = NodeDirectory(manager.directory.home.root).own_machine
     config = ClusterConfig(name=cluster.identifier, machine_port=record["machines"]["port"])
@@ -170,7 +173,7 @@ def _is_removed(data_dir: DataDir) -> bool:
     return (NodeDirectory(data_dir.root).directory / "removed").exists()
 
 
-async def _adjust_members(cluster: ClusterRef, local: list[Record]) -> None:
+async def _adjust_members(cluster: ClusterRef, local: list[InstanceRecord]) -> None:
     """Add the instances that the leader has placed here, and remove those that it has forgotten or moved."""
     members = {spec.id for spec in cluster.directory.load().members}
     for record in list_kept(local):
@@ -181,16 +184,16 @@ async def _adjust_members(cluster: ClusterRef, local: list[Record]) -> None:
                 get_mysql_port(cluster.attributes),
                 attributes["PromotionTier"],
             )
-            await cluster.call("supervisor", "instance_add", id=name, host=host, port=port, tier=tier)
+            await cluster.call("supervisor", SupervisorRpc.instance_add(id=name, host=host, port=port, tier=tier))
     for name in members - set(map(get_process_id, local)):
-        await cluster.call("supervisor", "instance_remove", timeout_s=REQUEST_TIMEOUT_S, id=name)
+        await cluster.call("supervisor", SupervisorRpc.instance_remove(id=name), timeout_s=REQUEST_TIMEOUT_S)
 
 
 async def _run_agent(manager: Manager) -> None:
     await manager.get_component(Agent).run()
 
 
-async def _describe_part(manager: Manager, resource_id: str) -> dict[str, bool]:
+async def _describe_part(manager: Manager, resource_id: str) -> PartState:
     cluster = find_by_resource_id(manager, resource_id)
     if cluster is None or not is_running(cluster.directory):
         return {"is_running": False, "is_outdated": False}
@@ -203,9 +206,13 @@ async def _invite(manager: Manager, resource_id: str) -> str:
     try:
         if (cluster := find_by_resource_id(manager, resource_id)) is None:
             raise ControlError("the cluster no longer exists")
-        return str((await cluster.call("supervisor", "invite", timeout_s=30, valid_s=TOKEN_LIFETIME_S))["token"])
+        return str(
+            (await cluster.call("supervisor", MachinesRpc.invite(valid_s=TOKEN_LIFETIME_S), timeout_s=30))["token"]
+        )
     except ControlError as error:
         raise ApiError("ServiceUnavailable", str(error), status=503) from None
 
 
-SERVICE = Service("rds", machine_tasks=[_run_agent], machine_requests={DESCRIBE_PART: _describe_part, INVITE: _invite})
+SERVICE = Service("rds", machine_tasks=[_run_agent])
+DESCRIBE_PART.register(SERVICE, _describe_part)
+INVITE.register(SERVICE, _invite)

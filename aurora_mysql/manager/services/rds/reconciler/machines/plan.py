@@ -19,9 +19,10 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.manager.services.rds.hooks import Record
-from aurora_mysql.manager.services.rds.observer import Status, find_writer
+from aurora_mysql.cluster.process.status_document import MachineStatus, StatusDocument
+from aurora_mysql.manager.services.rds.observer import find_writer
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step, plan_running
+from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 
 TOKEN_LIFETIME_S = 3600.0
 #: A new cluster needs copies on this many machines, or on all if there are fewer.
@@ -37,15 +38,17 @@ class HomeView:
     now_s: float
 
 
-def list_kept(instances: Sequence[Record]) -> list[Record]:
+def list_kept(instances: Sequence[InstanceRecord]) -> list[InstanceRecord]:
     return [record for record in instances if record["attributes"]["DBInstanceStatus"] != "deleting"]
 
 
-def should_run(cluster: Record, instances: Sequence[Record]) -> bool:
+def should_run(cluster: ClusterRecord, instances: Sequence[InstanceRecord]) -> bool:
     return cluster["attributes"]["Status"] in ("available", "starting") and bool(list_kept(instances))
 
 
-def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation, home: HomeView) -> Iterator[Step]:
+def plan_steps(
+    cluster: ClusterRecord, instances: Sequence[InstanceRecord], seen: Observation, home: HomeView
+) -> Iterator[Step]:
     """Yield the steps that are possible now, most urgent first. Each machine starts and stops its own processes."""
     status, shared = cluster["attributes"]["Status"], cluster["machines"]
     deleting = [_name(record) for record in instances if record not in list_kept(instances)]
@@ -73,7 +76,9 @@ def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation, 
             yield from _plan_membership(cluster, seen.status, home)
 
 
-def _plan_spreading(cluster: Record, kept: Sequence[Record], status: Status | None, home: HomeView) -> Iterator[Step]:
+def _plan_spreading(
+    cluster: ClusterRecord, kept: Sequence[InstanceRecord], status: StatusDocument | None, home: HomeView
+) -> Iterator[Step]:
     shared = cluster["machines"]
     is_placed = any(record.get("machine") == shared["founder"] for record in kept)
     if not shared.get("is_restored") and not (is_placed and shared["founder"] == home.own):
@@ -88,18 +93,18 @@ def _plan_spreading(cluster: Record, kept: Sequence[Record], status: Status | No
         yield Step(Kind.INVITE)  # this machine sees the cluster only after it has joined
 
 
-def _needs_token(cluster: Record, home: HomeView) -> bool:
+def _needs_token(cluster: ClusterRecord, home: HomeView) -> bool:
     return bool(cluster["machines"]["token_until_s"] - home.now_s < TOKEN_LIFETIME_S / 2)
 
 
-def choose_machine(instances: Sequence[Record], status: Status | None, home: HomeView) -> str:
+def choose_machine(instances: Sequence[InstanceRecord], status: StatusDocument | None, home: HomeView) -> str:
     """Return the machine for another instance: one that answers, and of those the one with the fewest instances."""
     counts = Counter(record.get("machine") for record in list_kept(instances))
     answering = {home.own, *(row["name"] for row in _list_machines(status) if row["state"] == "ok")}
     return min(home.machines, key=lambda name: (name not in answering, counts[name], name != home.own))
 
 
-def _plan_membership(cluster: Record, status: Status, home: HomeView) -> Iterator[Step]:
+def _plan_membership(cluster: ClusterRecord, status: StatusDocument, home: HomeView) -> Iterator[Step]:
     if find_writer(status) is None:
         return
     # A valid token always exists, so that a replaced machine can join even if it is about to become the leader.
@@ -111,15 +116,15 @@ def _plan_membership(cluster: Record, status: Status, home: HomeView) -> Iterato
         yield from (Step(Kind.REMOVE_MACHINE, name) for name in leaving)
 
 
-def _is_spread(status: Status, home: HomeView) -> bool:
+def _is_spread(status: StatusDocument, home: HomeView) -> bool:
     owners = [row for row in _list_machines(status) if row["keeps"] and row["state"] == "ok"]
-    is_settled = status.get("machines", {}).get("settled") and status["machines"]["etcd_available"]
+    is_settled = "machines" in status and status["machines"].get("settled") and status["machines"]["etcd_available"]
     return bool(is_settled) and len(owners) >= min(_ZONES, len(home.machines))
 
 
-def _list_machines(status: Status | None) -> list[Status]:
-    return [] if status is None else list(status.get("machines", {}).get("list", ()))
+def _list_machines(status: StatusDocument | None) -> list[MachineStatus]:
+    return status["machines"]["list"] if status is not None and "machines" in status else []
 
 
-def _name(instance: Record) -> str:
-    return str(instance["attributes"]["DBInstanceIdentifier"])
+def _name(instance: InstanceRecord) -> str:
+    return instance["attributes"]["DBInstanceIdentifier"]

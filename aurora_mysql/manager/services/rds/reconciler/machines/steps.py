@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import time
 from dataclasses import dataclass
+from typing import Unpack
 
 from aurora_mysql.cluster.fleet.join import bootstrap_first_node
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import MachinesRpc
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import InvalidParameter
@@ -24,6 +26,7 @@ from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PAR
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Step
 from aurora_mysql.manager.services.rds.reconciler.steps import StepRunner
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.tables.clusters import ClusterRecord, Machines
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import PORTS
 
@@ -46,7 +49,7 @@ class MachineStepRunner(StepRunner):
         if step.kind == Kind.PLACE_INSTANCE:
             await self._place_instance(step.instance)
         elif step.kind == Kind.REMOVE_MACHINE:
-            await self._request("machine_remove", name=step.instance)
+            await self._request(MachinesRpc.machine_remove(name=step.instance))
         elif step.kind == Kind.FOUND:
             await self._found()
         elif step.kind == Kind.INVITE:
@@ -56,17 +59,14 @@ class MachineStepRunner(StepRunner):
         else:
             await StepRunner.run(self, step)
 
-    async def _update(self, **fields: object) -> None:
+    async def _update(self, **fields: Unpack[Machines]) -> None:
         async with self.manager.store.change() as document:
             document[CLUSTERS][self.cluster.identifier]["machines"].update(fields)
 
     async def _invite(self) -> None:
         manager, shared, until_s = self.manager, self._record["machines"], time.time() + TOKEN_LIFETIME_S
-        assert manager.ask_machine is not None
         machine = view_home(manager).own if self.seen.status is not None else shared["founder"]
-        await self._update(
-            token=await manager.ask_machine(machine, INVITE, self.cluster.resource_id), token_until_s=until_s
-        )
+        await self._update(token=await INVITE.ask(manager, machine, self.cluster.resource_id), token_until_s=until_s)
 
     async def _write_directory(self) -> None:
         """Restore now, while the source exists. An empty volume waits for the writer that can copy it to the others."""
@@ -84,7 +84,12 @@ class MachineStepRunner(StepRunner):
             state = cluster.directory.load()
             await asyncio.to_thread(bootstrap_first_node, config, cluster.directory, state, own)
             async with manager.store.change() as document:
-                fields = {"founder": own.name, "cluster_id": state.cluster_id, "token": "", "token_until_s": 0}
+                fields: Machines = {
+                    "founder": own.name,
+                    "cluster_id": state.cluster_id,
+                    "token": "",
+                    "token_until_s": 0,
+                }
                 document[CLUSTERS][cluster.identifier]["machines"].update(fields)
                 for index, record in enumerate(list_kept(list_instances(document, cluster.identifier))):
                     record["machine"] = None if index else own.name
@@ -106,8 +111,7 @@ class MachineStepRunner(StepRunner):
     async def _delete_cluster(self) -> None:
         """Remove this machine's part, and leave a note for the other machines, which may be down now."""
         cluster, agent = self.cluster, self.manager.get_component(Agent)
-        assert self.manager.ask_machines is not None
-        parts = await self.manager.ask_machines(DESCRIBE_PART, cluster.resource_id)
+        parts = await DESCRIBE_PART.ask_all(self.manager, cluster.resource_id)
         if self._record["final_snapshot"] and any(part["is_running"] for part in parts):
             return  # a writer on another machine may still commit
         await self._prepare_deletion()
@@ -120,12 +124,12 @@ class MachineStepRunner(StepRunner):
                 document[DELETED] = dict.fromkeys([*document[DELETED], cluster.resource_id][-_MAX_DELETED:], True)
 
 
-def _prepare_new_cluster(change: hooks.Change) -> None:
+def _prepare_new_cluster(change: hooks.Change[ClusterRecord]) -> None:
     manager = change.call.manager
     if not (change.is_new and manager.has_several_machines):
         return
     source = change.record["source"]
-    if source.get("key", source.get("new_key")).startswith(f"local:{manager.directory.root}"):
+    if source.get("key", source.get("new_key", "")).startswith(f"local:{manager.directory.root}"):
         raise InvalidParameter("On several machines, give a KmsKeyId that all of them have, or set `[encryption] key`.")
     taken = {record["machines"]["port"] for record in change.document[CLUSTERS].values() if "machines" in record}
     first = manager.config.machine_port + _PORT_OFFSET

@@ -1,0 +1,46 @@
+"""The stored record of a blue/green deployment. It names resources by id, because their names change."""
+
+from typing import NotRequired, TypedDict
+
+
+class Member(TypedDict):
+    """A cluster or an instance of blue, and its counterpart. The ARNs are for resources that have been deleted."""
+
+    blue: str
+    green: str
+    blue_arn: str
+    green_arn: str
+
+
+class Fence(TypedDict):
+    """Blue may have been made read-only at `since_s`. The statements `undo` restore its modes."""
+
+    since_s: float
+    undo: list[str]
+
+
+class Deployment(TypedDict):
+    """A deployment of a green cluster beside a blue one.
+
+    Attributes:
+        user, host, password: the account with which green reads blue's binary log. `host` is green's address.
+        server_id: green's id while it follows, which must differ from blue's.
+        gtids: blue's transactions that the clone contains.
+        unlogged: blue's last changes that its binary log omits, at the time of the clone.
+        deadline_s: the end of the running switchover's timeout.
+    """
+
+    name: str
+    created_s: float
+    status: str
+    details: str
+    cluster: Member
+    instances: list[Member]
+    user: str
+    host: str
+    password: str
+    server_id: int
+    gtids: str
+    unlogged: dict[str, str]
+    deadline_s: float
+    fence: NotRequired[Fence]
