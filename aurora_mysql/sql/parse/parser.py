@@ -6,15 +6,15 @@ import codecs
 import hashlib
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.dialect import try_parse_leniently
 from aurora_mysql.sql.parse.fingerprint import Fingerprint
-from aurora_mysql.sql.parse.grammar.cursor import UnexpectedTokenError
-from aurora_mysql.sql.parse.grammar.statements import StatementGrammar, raise_syntax_error
+from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
+from aurora_mysql.sql.parse.grammar.statements import build_tree, make_cursor, raise_syntax_error
 from aurora_mysql.sql.parse.joins import apply_join_precedence
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
@@ -45,7 +45,7 @@ def parse_one_mysql(text: str) -> exp.Expression:
     if len(statements) != 1:
         raise mysql_error(1064, text[:80], 1)
     try:
-        return _build(StatementGrammar(statements[0].tokens, {}, is_stored=True))
+        return _build(make_cursor(statements[0].tokens, {}, is_stored=True))
     except UnexpectedTokenError:
         tree = try_parse_leniently(text)
     if tree is None:
@@ -89,29 +89,29 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
             literal.args[_LIST_DIGEST] = _digest(value)
             lists.append(literal)
     tokens = ["REPLACE", *fingerprint.tokens[1:]] if "REPLACE" in fingerprint.flags else fingerprint.tokens
-    grammar = StatementGrammar(tokens, literals)
+    cursor = make_cursor(tokens, literals)
     try:
-        tree = _build(grammar)
+        tree = _build(cursor)
     except UnexpectedTokenError:
         raise_syntax_error(text)
     if not all(map(_accept_list, lists)):
         raise mysql_error(1241, 1)
-    if grammar.into is not None:
-        _move_into_to_meta(tree, *grammar.into)
+    if cursor.into is not None:
+        _move_into_to_meta(tree, *cursor.into)
     _annotate(tree, fingerprint)
     if fingerprint.sample is not None:
         mark_sample(tree, fingerprint.sample, list(literals.values()))
-    return tree, grammar.pinned
+    return tree, cursor.pinned
 
 
-def _build(grammar: StatementGrammar) -> exp.Expression:
+def _build(cursor: GrammarCursor) -> exp.Expression:
     try:
-        tree = grammar.build()
+        tree = build_tree(cursor)
     except RecursionError:
         raise stack_overrun_error() from None
     link_tree(tree)
     _move_order_inside(tree)
-    apply_join_precedence(tree, grammar.mixed_joins)
+    apply_join_precedence(tree, cursor.mixed_joins)
     return tree
 
 
@@ -149,7 +149,7 @@ def _accept_list(node: exp.Expr) -> bool:
     )
 
 
-def _digest(values: Any) -> str:
+def _digest(values: Sequence[Value]) -> str:
     """Hash a list of values in slices, so that other threads can take the GIL."""
     digest = hashlib.blake2b(digest_size=16)
     for position in range(0, len(values), _DIGEST_BATCH):

@@ -1,8 +1,9 @@
-"""The base of the parser: a position in a token list, and the rules for lists, names and literals."""
+"""The parser's state: a position in a token list, and the rules for lists, names and literals."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
 from sqlglot import exp
@@ -58,6 +59,17 @@ def make_identifier(token: str) -> Node:
     return exp.Identifier(this=token, quoted=False)
 
 
+@dataclass(frozen=True, slots=True)
+class RecursiveRules:
+    """The rules that lower modules of the grammar call but can't import, because expressions and queries nest."""
+
+    expression: Callable[[GrammarCursor], Node]
+    rest_of_expression: Callable[[GrammarCursor, Node], Node]
+    call: Callable[[GrammarCursor], Node]
+    query: Callable[[GrammarCursor], Node]
+    rest_of_query: Callable[[GrammarCursor, Node], Node]
+
+
 class GrammarCursor:
     """A cursor over grammar symbols. `symbol` is the current one. Rules raise UnexpectedTokenError on a mismatch.
 
@@ -65,26 +77,31 @@ class GrammarCursor:
     the text comes from the catalog or the server itself.
     """
 
-    def __init__(self, tokens: Sequence[str], literals: Mapping[int, Node], *, is_stored: bool = False) -> None:
-        self.tokens, self._literals, self.is_stored = tokens, literals, is_stored
-        self._symbols = [_KNOWN_SYMBOLS.get(token) or _classify(token) for token in tokens]
-        self._symbols += [END] * 4
-        self.position, self.symbol = 0, self._symbols[0]
+    def __init__(
+        self, rules: RecursiveRules, tokens: Sequence[str], literals: Mapping[int, Node], *, is_stored: bool
+    ) -> None:
+        self.rules = rules
+        self.tokens, self.literals, self.is_stored = tokens, literals, is_stored
+        self.symbols = [_KNOWN_SYMBOLS.get(token) or _classify(token) for token in tokens]
+        self.symbols += [END] * 4
+        self.position, self.symbol = 0, self.symbols[0]
         #: The parameters whose values shape the tree, such as a type's length or an alias.
         self.pinned: set[int] = set()
         #: The position of the first token that the tree can't express. See :meth:`refuse`.
         self.refused: int | None = None
         #: The nodes whose joins have a comma before a JOIN.
         self.mixed_joins: list[Node] = []
+        #: The query that has an INTO clause, and the clause's targets.
+        self.into: tuple[Node, list[Node]] | None = None
 
     def advance(self) -> str:
         """Consume the current token and return its text."""
         self.position = position = self.position + 1
-        self.symbol = self._symbols[position]
+        self.symbol = self.symbols[position]
         return self.tokens[position - 1]
 
     def peek(self, offset: int = 1) -> str:
-        return self._symbols[self.position + offset]
+        return self.symbols[self.position + offset]
 
     def require(self, condition: object) -> None:
         if not condition:
@@ -127,15 +144,15 @@ class GrammarCursor:
         self.advance()
         return symbol
 
-    def comma_list(self, item: Callable[[], _T]) -> list[_T]:
+    def comma_list(self, item: Callable[[GrammarCursor], _T]) -> list[_T]:
         """Consume one or more comma-separated items."""
-        items = [item()]
+        items = [item(self)]
         while self.symbol == ",":
             self.advance()
-            items.append(item())
+            items.append(item(self))
         return items
 
-    def enclosed_list(self, item: Callable[[], _T], *, allow_empty: bool = False) -> list[_T]:
+    def enclosed_list(self, item: Callable[[GrammarCursor], _T], *, allow_empty: bool = False) -> list[_T]:
         """Consume a parenthesized, comma-separated list."""
         self.expect("(")
         items = [] if allow_empty and self.symbol == ")" else self.comma_list(item)
@@ -166,7 +183,7 @@ class GrammarCursor:
 
     def literal(self, *symbols: str) -> Node:
         """Consume a literal or a placeholder, which must be one of `symbols`."""
-        symbol, node = self.symbol, self._literals.get(self.position)
+        symbol, node = self.symbol, self.literals.get(self.position)
         self.require(symbol in symbols)
         token = self.advance()
         if node is not None:

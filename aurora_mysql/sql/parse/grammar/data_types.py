@@ -81,7 +81,7 @@ def parse_column_type(cursor: GrammarCursor) -> Node:
     if f"{name} {cursor.symbol}" in TYPES:
         name += " " + cursor.advance().upper()
     kind = TYPES.get(name)
-    sizes = cursor.enclosed_list(lambda: _parse_size(cursor)) if cursor.symbol == "(" else []
+    sizes = cursor.enclosed_list(_parse_size) if cursor.symbol == "(" else []
     if kind is not None and cursor.accept("UNSIGNED"):
         kind = exp.DType.__members__.get("U" + kind.name)
     if kind is None:

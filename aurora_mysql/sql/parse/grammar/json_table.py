@@ -6,17 +6,17 @@ from sqlglot import exp
 
 from aurora_mysql.sql.parse.grammar.cursor import INTEGER, STRING, GrammarCursor, is_word
 from aurora_mysql.sql.parse.grammar.data_types import accept_charset, parse_charset_name, parse_column_type
-from aurora_mysql.sql.parse.grammar.expressions import ExpressionGrammar
+from aurora_mysql.sql.parse.grammar.expressions import parse_expression
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 
-def parse_json_table(grammar: ExpressionGrammar) -> Node:
+def parse_json_table(cursor: GrammarCursor) -> Node:
     """Consume ``JSON_TABLE(document, path COLUMNS (...))``."""
-    grammar.expect("JSON_TABLE", "(")
-    document = grammar.expression()
-    grammar.expect(",")
-    node = make_node(exp.JSONTable, this=document, path=_parse_text(grammar), schema=_parse_columns(grammar))
-    grammar.expect(")")
+    cursor.expect("JSON_TABLE", "(")
+    document = parse_expression(cursor)
+    cursor.expect(",")
+    node = make_node(exp.JSONTable, this=document, path=_parse_text(cursor), schema=_parse_columns(cursor))
+    cursor.expect(")")
     return node
 
 
@@ -29,7 +29,7 @@ def _parse_text(cursor: GrammarCursor) -> Node:
 
 def _parse_columns(cursor: GrammarCursor) -> Node:
     cursor.expect("COLUMNS")
-    return make_node(exp.JSONSchema, expressions=cursor.enclosed_list(lambda: _parse_column(cursor)))
+    return make_node(exp.JSONSchema, expressions=cursor.enclosed_list(_parse_column))
 
 
 def _parse_column(cursor: GrammarCursor) -> Node:
@@ -46,7 +46,7 @@ def _parse_column(cursor: GrammarCursor) -> Node:
         column.args["collation"] = parse_charset_name(cursor).name
     while cursor.symbol not in ("EXISTS", "PATH"):  # Other attributes of the type, such as ZEROFILL.
         if cursor.symbol == "(":
-            cursor.enclosed_list(lambda: cursor.expect(INTEGER))
+            cursor.enclosed_list(lambda _: cursor.expect(INTEGER))
         else:
             cursor.require(is_word(cursor.symbol))
             cursor.advance()

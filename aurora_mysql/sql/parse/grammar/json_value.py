@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from sqlglot import exp
 
+from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor
 from aurora_mysql.sql.parse.grammar.data_types import parse_cast_type
-from aurora_mysql.sql.parse.grammar.expressions import ExpressionGrammar
+from aurora_mysql.sql.parse.grammar.expressions import parse_arithmetic, parse_expression
 from aurora_mysql.sql.parse.grammar.operands import make_call
 from aurora_mysql.sql.parse.trees import Node, make_node
 
@@ -16,19 +17,19 @@ WITH_CLAUSES = "_json_value"
 WRITTEN = "written"
 
 
-def parse_json_value(grammar: ExpressionGrammar) -> Node:
+def parse_json_value(cursor: GrammarCursor) -> Node:
     """Consume the arguments and clauses of JSON_VALUE."""
-    arguments = grammar.comma_list(grammar.expression)
-    if grammar.symbol == ")":
+    arguments = cursor.comma_list(parse_expression)
+    if cursor.symbol == ")":
         return make_call("JSON_VALUE", arguments)
     kind: Node = exp.Null()
-    if grammar.accept("RETURNING"):
-        kind = make_node(exp.Cast, this=kind, to=parse_cast_type(grammar))
+    if cursor.accept("RETURNING"):
+        kind = make_node(exp.Cast, this=kind, to=parse_cast_type(cursor))
     actions: dict[str, Node] = {"EMPTY": exp.Null(), "ERROR": exp.Null()}
-    while grammar.symbol != ")":
-        word = grammar.expect_any(("DEFAULT", "NULL", "ERROR"))
-        action = grammar.arithmetic() if word == "DEFAULT" else exp.Null() if word == "NULL" else exp.Var(this=word)
+    while cursor.symbol != ")":
+        word = cursor.expect_any(("DEFAULT", "NULL", "ERROR"))
+        action = parse_arithmetic(cursor) if word == "DEFAULT" else exp.Null() if word == "NULL" else exp.Var(this=word)
         action.meta[WRITTEN] = True
-        grammar.expect("ON")
-        actions[grammar.expect_any(actions)] = action
+        cursor.expect("ON")
+        actions[cursor.expect_any(actions)] = action
     return make_call(WITH_CLAUSES, [*arguments, kind, *actions.values()])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from decimal import Decimal
 
 from sqlglot import exp
@@ -43,182 +42,180 @@ def make_call(name: str | Node, arguments: list[Node]) -> Node:
     return make_node(exp.Anonymous, this=name, expressions=arguments)
 
 
-class OperandGrammar(GrammarCursor, ABC):
-    """The grammar rules for operands."""
+def starts_query(cursor: GrammarCursor) -> bool:
+    return cursor.symbol in ("SELECT", "WITH", "TABLE") or (cursor.symbol == "VALUES" and cursor.peek() == "ROW")
 
-    @abstractmethod
-    def expression(self, min_level: int = 0, first: Node | None = None) -> Node:
-        """Consume operands and the operators of at least `min_level`. `first` is an operand that was already read."""
 
-    @abstractmethod
-    def call(self) -> Node: ...
+def parse_enclosed_query(cursor: GrammarCursor) -> Node:
+    cursor.expect("(")
+    query = cursor.rules.query(cursor)
+    cursor.expect(")")
+    return query
 
-    @abstractmethod
-    def query(self) -> Node: ...
 
-    @abstractmethod
-    def rest_of_query(self, first: Node) -> Node:
-        """Consume the set operations and clauses that follow a query's first block."""
+def parse_parentheses(cursor: GrammarCursor) -> Node:
+    """Consume a subquery, a row or a parenthesized expression. ``((SELECT 1)`` can continue as any of them."""
+    cursor.expect("(")
+    starts_nested = cursor.symbol == "("
+    if starts_query(cursor):
+        node = make_node(exp.Subquery, this=cursor.rules.query(cursor))
+    elif len(items := cursor.comma_list(cursor.rules.expression)) > 1:
+        node = make_node(exp.Tuple, expressions=items)
+    elif isinstance(items[0], exp.Subquery):
+        continues = starts_nested and cursor.symbol in _QUERY_CONTINUATIONS
+        node = make_node(exp.Subquery, this=cursor.rules.rest_of_query(cursor, items[0]) if continues else items[0])
+    else:
+        node = make_node(exp.Paren, this=items[0])
+    cursor.expect(")")
+    return node
 
-    @property
-    def is_query(self) -> bool:
-        return self.symbol in ("SELECT", "WITH", "TABLE") or (self.symbol == "VALUES" and self.peek() == "ROW")
 
-    def enclosed_query(self) -> Node:
-        self.expect("(")
-        query = self.query()
-        self.expect(")")
-        return query
+def parse_operand(cursor: GrammarCursor) -> Node:
+    symbol, following = cursor.symbol, cursor.peek()
+    if symbol in _LITERALS:
+        return _parse_adjacent_literals(cursor) if following == STRING else cursor.literal(symbol)
+    if following == "." and is_word(symbol):
+        return _parse_column_or_call(cursor)
+    if symbol == "(":
+        return parse_parentheses(cursor)
+    if symbol in ("NULL", "TRUE", "FALSE"):
+        cursor.advance()
+        return exp.Null() if symbol == "NULL" else exp.Boolean(this=symbol == "TRUE")
+    if symbol in (VARIABLE, "@"):
+        node = parse_variable(cursor)
+        return (
+            make_node(exp.PropertyEQ, this=node, expression=cursor.rules.expression(cursor))
+            if cursor.accept(":=")
+            else node
+        )
+    if symbol in ("CASE", "INTERVAL"):
+        return _parse_case(cursor) if symbol == "CASE" else parse_interval(cursor)
+    if following == "(" or symbol == "MATCH":
+        return cursor.rules.call(cursor)
+    if following in (STRING, BYTES, PARAMETER) and (symbol in _TYPED_LITERALS or symbol[0] == "_"):
+        return _parse_prefixed_literal(cursor)
+    cursor.require(cursor.is_name or symbol in BARE_FUNCTIONS)
+    if following == STRING and symbol in TYPES:
+        return _parse_column_or_cast(cursor)
+    return make_node(exp.Column, this=make_identifier(cursor.advance()))
 
-    def parentheses(self) -> Node:
-        """Consume a subquery, a row or a parenthesized expression. ``((SELECT 1)`` can continue as any of them."""
-        self.expect("(")
-        starts_nested = self.symbol == "("
-        if self.is_query:
-            node = make_node(exp.Subquery, this=self.query())
-        elif len(items := self.comma_list(self.expression)) > 1:
-            node = make_node(exp.Tuple, expressions=items)
-        elif isinstance(items[0], exp.Subquery):
-            continues = starts_nested and self.symbol in _QUERY_CONTINUATIONS
-            node = make_node(exp.Subquery, this=self.rest_of_query(items[0]) if continues else items[0])
+
+def _parse_column_or_cast(cursor: GrammarCursor) -> Node:
+    """Consume a type's name that a string follows. MySQL reads a column and its alias, as in ``year 'Year'``.
+
+    Earlier releases read a cast. It remains one if there is no table, or if the string begins like a number.
+    """
+    kind, column = TYPES[cursor.symbol], make_column([make_identifier(cursor.advance())])
+    text = cursor.literals.get(cursor.position)
+    value = cursor.tokens[cursor.position][1:] if text is None else cursor.pin(text).name
+    if "FROM" in cursor.symbols and not value.lstrip("-")[:1].isdigit():
+        return column
+    return make_node(exp.Cast, this=cursor.literal(STRING), to=exp.DataType(this=kind, nested=False))
+
+
+def parse_column(cursor: GrammarCursor) -> Node:
+    return make_column(cursor.dotted_name())
+
+
+def _parse_column_or_call(cursor: GrammarCursor) -> Node:
+    """Consume a qualified column or stored function call."""
+    parts = cursor.dotted_name()
+    if cursor.symbol != "(":
+        return make_column(parts)
+    node, *middle, name = parts
+    arguments = cursor.enclosed_list(cursor.rules.expression, allow_empty=True)
+    for part in (*middle, make_call(name if name.args["quoted"] else name.this, arguments)):
+        node = make_node(exp.Dot, this=node, expression=part)
+    return node
+
+
+def _parse_adjacent_literals(cursor: GrammarCursor) -> Node:
+    """Consume one literal, or several strings that are concatenated."""
+    symbol = cursor.symbol
+    parts = [cursor.literal(symbol)]
+    while symbol == cursor.symbol == STRING:
+        parts.append(cursor.literal(STRING))
+    return parts[0] if len(parts) == 1 else make_node(exp.Concat, expressions=parts)
+
+
+def _parse_prefixed_literal(cursor: GrammarCursor) -> Node:
+    """Consume a literal with a type or a character set before it."""
+    prefix = cursor.advance()
+    if prefix[0] != "_":
+        kind = exp.DataType(this=_TYPED_LITERALS[prefix.upper()])
+        node = make_node(exp.Cast, this=_parse_adjacent_literals(cursor), to=kind)
+        node.meta[TYPED_LITERAL] = True
+        if not isinstance(node.this, exp.Literal):
+            cursor.refuse()
+        return node
+    if prefix.upper() in MySQL.Tokenizer.KEYWORDS:
+        return make_node(exp.Introducer, this=prefix, expression=_parse_adjacent_literals(cursor))
+    # Without such a character set, this is a column and its alias.
+    node = make_column([make_identifier(prefix)])
+    if cursor.symbol == STRING and cursor.peek() != STRING:
+        return parse_string_alias(cursor, node)
+    _parse_adjacent_literals(cursor)
+    cursor.refuse()
+    return node
+
+
+def parse_string_alias(cursor: GrammarCursor, item: Node) -> Node:
+    literal = cursor.pin(cursor.literal(STRING))
+    alias = exp.Identifier(this=literal.this, quoted=True)
+    alias.meta.update(literal.meta)
+    return make_node(exp.Alias, this=item, alias=alias)
+
+
+def parse_variable(cursor: GrammarCursor) -> Node:
+    """Consume a user or system variable. A quoted name may be a token of its own."""
+    is_complete = cursor.symbol == VARIABLE
+    token = cursor.advance()
+    if not is_complete:
+        cursor.require(cursor.symbol in (STRING, QUOTED) or is_word(cursor.symbol))
+        if cursor.symbol == STRING:
+            name = cursor.pin(cursor.literal(STRING))
+            if token == "@":
+                return make_node(exp.Parameter, this=name)
+            token += f"`{name.this}`"
         else:
-            node = make_node(exp.Paren, this=items[0])
-        self.expect(")")
-        return node
+            token += cursor.advance()
+    if not token.startswith("@@"):
+        name = make_identifier(token[1:]) if token[1] == "`" else exp.Var(this=token[1:])
+        return make_node(exp.Parameter, this=name)
+    scope, _, rest = token[2:].partition(".")
+    if token[2] == "`" or not rest:
+        return make_node(exp.SessionParameter, this=make_identifier(token[2:]))
+    if "." in rest or not scope:
+        cursor.refuse()
+    return make_node(exp.SessionParameter, this=exp.Var(this=rest.strip("`")), kind=scope)
 
-    def operand(self) -> Node:
-        symbol, following = self.symbol, self.peek()
-        if symbol in _LITERALS:
-            return self._adjacent_literals() if following == STRING else self.literal(symbol)
-        if following == "." and is_word(symbol):
-            return self._column_or_call()
-        if symbol == "(":
-            return self.parentheses()
-        if symbol in ("NULL", "TRUE", "FALSE"):
-            self.advance()
-            return exp.Null() if symbol == "NULL" else exp.Boolean(this=symbol == "TRUE")
-        if symbol in (VARIABLE, "@"):
-            node = self.variable()
-            return make_node(exp.PropertyEQ, this=node, expression=self.expression()) if self.accept(":=") else node
-        if symbol in ("CASE", "INTERVAL"):
-            return self._case() if symbol == "CASE" else self.interval()
-        if following == "(" or symbol == "MATCH":
-            return self.call()
-        if following in (STRING, BYTES, PARAMETER) and (symbol in _TYPED_LITERALS or symbol[0] == "_"):
-            return self._prefixed_literal()
-        self.require(self.is_name or symbol in BARE_FUNCTIONS)
-        if following == STRING and symbol in TYPES:
-            return self._column_or_cast()
-        return make_node(exp.Column, this=make_identifier(self.advance()))
 
-    def _column_or_cast(self) -> Node:
-        """Consume a type's name that a string follows. MySQL reads a column and its alias, as in ``year 'Year'``.
+def _parse_case(cursor: GrammarCursor) -> Node:
+    cursor.expect("CASE")
+    subject = None if cursor.symbol == "WHEN" else cursor.rules.expression(cursor)
+    cursor.require(cursor.symbol == "WHEN")
+    branches = []
+    while cursor.accept("WHEN"):
+        condition = cursor.rules.expression(cursor)
+        cursor.expect("THEN")
+        branches.append(make_node(exp.If, this=condition, true=cursor.rules.expression(cursor)))
+    default = cursor.rules.expression(cursor) if cursor.accept("ELSE") else None
+    cursor.expect("END")
+    return make_node(exp.Case, this=subject, ifs=branches, default=default)
 
-        Earlier releases read a cast. It remains one if there is no table, or if the string begins like a number.
-        """
-        kind, column = TYPES[self.symbol], make_column([make_identifier(self.advance())])
-        text = self._literals.get(self.position)
-        value = self.tokens[self.position][1:] if text is None else self.pin(text).name
-        if "FROM" in self._symbols and not value.lstrip("-")[:1].isdigit():
-            return column
-        return make_node(exp.Cast, this=self.literal(STRING), to=exp.DataType(this=kind, nested=False))
 
-    def column(self) -> Node:
-        return make_column(self.dotted_name())
-
-    def _column_or_call(self) -> Node:
-        """Consume a qualified column or stored function call."""
-        parts = self.dotted_name()
-        if self.symbol != "(":
-            return make_column(parts)
-        node, *middle, name = parts
-        arguments = self.enclosed_list(self.expression, allow_empty=True)
-        for part in (*middle, make_call(name if name.args["quoted"] else name.this, arguments)):
-            node = make_node(exp.Dot, this=node, expression=part)
-        return node
-
-    def _adjacent_literals(self) -> Node:
-        """Consume one literal, or several strings that are concatenated."""
-        symbol = self.symbol
-        parts = [self.literal(symbol)]
-        while symbol == self.symbol == STRING:
-            parts.append(self.literal(STRING))
-        return parts[0] if len(parts) == 1 else make_node(exp.Concat, expressions=parts)
-
-    def _prefixed_literal(self) -> Node:
-        """Consume a literal with a type or a character set before it."""
-        prefix = self.advance()
-        if prefix[0] != "_":
-            kind = exp.DataType(this=_TYPED_LITERALS[prefix.upper()])
-            node = make_node(exp.Cast, this=self._adjacent_literals(), to=kind)
-            node.meta[TYPED_LITERAL] = True
-            if not isinstance(node.this, exp.Literal):
-                self.refuse()
-            return node
-        if prefix.upper() in MySQL.Tokenizer.KEYWORDS:
-            return make_node(exp.Introducer, this=prefix, expression=self._adjacent_literals())
-        # Without such a character set, this is a column and its alias.
-        node = make_column([make_identifier(prefix)])
-        if self.symbol == STRING and self.peek() != STRING:
-            return self.string_alias(node)
-        self._adjacent_literals()
-        self.refuse()
-        return node
-
-    def string_alias(self, item: Node) -> Node:
-        literal = self.pin(self.literal(STRING))
-        alias = exp.Identifier(this=literal.this, quoted=True)
-        alias.meta.update(literal.meta)
-        return make_node(exp.Alias, this=item, alias=alias)
-
-    def variable(self) -> Node:
-        """Consume a user or system variable. A quoted name may be a token of its own."""
-        is_complete = self.symbol == VARIABLE
-        token = self.advance()
-        if not is_complete:
-            self.require(self.symbol in (STRING, QUOTED) or is_word(self.symbol))
-            if self.symbol == STRING:
-                name = self.pin(self.literal(STRING))
-                if token == "@":
-                    return make_node(exp.Parameter, this=name)
-                token += f"`{name.this}`"
-            else:
-                token += self.advance()
-        if not token.startswith("@@"):
-            name = make_identifier(token[1:]) if token[1] == "`" else exp.Var(this=token[1:])
-            return make_node(exp.Parameter, this=name)
-        scope, _, rest = token[2:].partition(".")
-        if token[2] == "`" or not rest:
-            return make_node(exp.SessionParameter, this=make_identifier(token[2:]))
-        if "." in rest or not scope:
-            self.refuse()
-        return make_node(exp.SessionParameter, this=exp.Var(this=rest.strip("`")), kind=scope)
-
-    def _case(self) -> Node:
-        self.expect("CASE")
-        subject = None if self.symbol == "WHEN" else self.expression()
-        self.require(self.symbol == "WHEN")
-        branches = []
-        while self.accept("WHEN"):
-            condition = self.expression()
-            self.expect("THEN")
-            branches.append(make_node(exp.If, this=condition, true=self.expression()))
-        default = self.expression() if self.accept("ELSE") else None
-        self.expect("END")
-        return make_node(exp.Case, this=subject, ifs=branches, default=default)
-
-    def interval(self, *, is_frame: bool = False) -> Node:
-        """Consume ``INTERVAL amount unit`` or a call of the INTERVAL() function."""
-        self.expect("INTERVAL")
-        if self.symbol != "(":
-            amount = self.expression()
-        elif isinstance(amount := self.parentheses(), exp.Tuple):
-            return make_call("INTERVAL" if self.is_stored else "_INTERVAL_CALL", amount.expressions)
-        elif LEVELS.get(self.symbol, 0) >= ARITHMETIC and self.symbol != "COLLATE":
-            amount = self.expression(first=amount)
-        number = amount.this if isinstance(amount, exp.Neg) else amount
-        is_constant = self.is_stored or (is_frame and number is not amount)
-        if is_constant and isinstance(number, exp.Literal) and not number.is_string:
-            # In sqlglot's trees a constant amount is a string, with its sign.
-            amount = exp.Literal.string(("" if number is amount else "-") + str(Decimal(self.pin(number).this)))
-        return make_node(exp.Interval, this=amount, unit=exp.Var(this=self.expect_any(INTERVAL_UNITS)))
+def parse_interval(cursor: GrammarCursor, *, is_frame: bool = False) -> Node:
+    """Consume ``INTERVAL amount unit`` or a call of the INTERVAL() function."""
+    cursor.expect("INTERVAL")
+    if cursor.symbol != "(":
+        amount = cursor.rules.expression(cursor)
+    elif isinstance(amount := parse_parentheses(cursor), exp.Tuple):
+        return make_call("INTERVAL" if cursor.is_stored else "_INTERVAL_CALL", amount.expressions)
+    elif LEVELS.get(cursor.symbol, 0) >= ARITHMETIC and cursor.symbol != "COLLATE":
+        amount = cursor.rules.rest_of_expression(cursor, amount)
+    number = amount.this if isinstance(amount, exp.Neg) else amount
+    is_constant = cursor.is_stored or (is_frame and number is not amount)
+    if is_constant and isinstance(number, exp.Literal) and not number.is_string:
+        # In sqlglot's trees a constant amount is a string, with its sign.
+        amount = exp.Literal.string(("" if number is amount else "-") + str(Decimal(cursor.pin(number).this)))
+    return make_node(exp.Interval, this=amount, unit=exp.Var(this=cursor.expect_any(INTERVAL_UNITS)))

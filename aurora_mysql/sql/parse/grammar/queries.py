@@ -4,9 +4,31 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.sql.parse.grammar.cursor import END, INTEGER, PARAMETER, STRING, VARIABLE, make_identifier
-from aurora_mysql.sql.parse.grammar.operands import make_call, make_column
-from aurora_mysql.sql.parse.grammar.tables import TableGrammar
+from aurora_mysql.sql.parse.grammar.calls import parse_group_term, parse_order_by, parse_window
+from aurora_mysql.sql.parse.grammar.cursor import (
+    END,
+    INTEGER,
+    PARAMETER,
+    STRING,
+    VARIABLE,
+    GrammarCursor,
+    make_identifier,
+)
+from aurora_mysql.sql.parse.grammar.expressions import parse_expression
+from aurora_mysql.sql.parse.grammar.operands import (
+    make_call,
+    make_column,
+    parse_enclosed_query,
+    parse_string_alias,
+    parse_variable,
+)
+from aurora_mysql.sql.parse.grammar.tables import (
+    add_joins,
+    parse_alias,
+    parse_alias_with_columns,
+    parse_table,
+    parse_table_name,
+)
 from aurora_mysql.sql.parse.hints import COMMENT, FIXED_ORDER
 from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS
 from aurora_mysql.sql.parse.tokens.statement import HintedKeyword
@@ -44,196 +66,215 @@ def attach_ctes(ctes: Node | None, statement: Node) -> Node:
     return statement
 
 
-class QueryGrammar(TableGrammar):
-    """The grammar rules for queries."""
+def parse_query(cursor: GrammarCursor) -> Node:
+    return attach_ctes(parse_with_clause(cursor), parse_rest_of_query(cursor, _parse_query_block(cursor)))
 
-    #: The query that has an INTO clause, and the clause's targets.
-    into: tuple[Node, list[Node]] | None = None
 
-    def query(self) -> Node:
-        return attach_ctes(self.with_clause(), self.rest_of_query(self._query_block()))
+def parse_with_clause(cursor: GrammarCursor) -> Node | None:
+    if not cursor.accept("WITH"):
+        return None
+    is_recursive = cursor.accept("RECURSIVE")
+    return make_node(exp.With, expressions=cursor.comma_list(_parse_cte), recursive=is_recursive)
 
-    def with_clause(self) -> Node | None:
-        if not self.accept("WITH"):
-            return None
-        is_recursive = self.accept("RECURSIVE")
-        return make_node(exp.With, expressions=self.comma_list(self._cte), recursive=is_recursive)
 
-    def _cte(self) -> Node:
-        alias = self.alias_with_columns(self.name())
-        self.expect("AS")
-        return make_node(exp.CTE, this=_values_to_select(self.enclosed_query()), alias=alias)
+def _parse_cte(cursor: GrammarCursor) -> Node:
+    alias = parse_alias_with_columns(cursor, cursor.name())
+    cursor.expect("AS")
+    return make_node(exp.CTE, this=_values_to_select(parse_enclosed_query(cursor)), alias=alias)
 
-    def rest_of_query(self, first: Node) -> Node:
-        if self.symbol in (END, ")"):
-            return first
-        query, last = self._set_operations(first)
-        locked = last if isinstance(last, exp.Select) else query
-        if locked is not last and "locks" in last.args:
-            locked.args["locks"] = last.args.pop("locks")
-        if self.peek(-1) not in ("UPDATE", "MODE") or self.peek(-2) not in ("FOR", "SHARE"):
-            self.add_order_and_limit(query)
-            self._add_offset(query)
-        self._add_into(query)
-        self._add_locks(locked)
-        self._add_into(query)
-        return query
 
-    def _set_operations(self, first: Node, *, only_intersect: bool = False) -> tuple[Node, Node]:
-        """Consume the blocks that are combined with `first`. Return the whole query and its last block."""
-        query = last = first
-        self._add_locks(first)
-        while word := self.accept_any(("INTERSECT",) if only_intersect else _SET_OPERATIONS):
-            is_distinct = self.accept_any(("ALL", "DISTINCT")) != "ALL"
-            right = last = _values_to_select(self._query_block())
-            self._add_locks(last)
-            if word != "INTERSECT" and self.symbol == "INTERSECT":
-                right, last = self._set_operations(right, only_intersect=True)
-                right = make_node(exp.Subquery, this=right)
-            left = _values_to_select(query)
-            query = make_node(_SET_OPERATIONS[word], this=left, distinct=is_distinct, expression=right)
-        return query, last
+def parse_rest_of_query(cursor: GrammarCursor, first: Node) -> Node:
+    """Consume the set operations and clauses that follow a query's first block."""
+    if cursor.symbol in (END, ")"):
+        return first
+    query, last = _parse_set_operations(cursor, first)
+    locked = last if isinstance(last, exp.Select) else query
+    if locked is not last and "locks" in last.args:
+        locked.args["locks"] = last.args.pop("locks")
+    if cursor.peek(-1) not in ("UPDATE", "MODE") or cursor.peek(-2) not in ("FOR", "SHARE"):
+        add_order_and_limit(cursor, query)
+        _add_offset(cursor, query)
+    _add_into(cursor, query)
+    _add_locks(cursor, locked)
+    _add_into(cursor, query)
+    return query
 
-    def add_where(self, owner: Node) -> None:
-        if self.accept("WHERE"):
-            owner.args["where"] = make_node(exp.Where, this=self.expression())
 
-    def add_order_and_limit(self, owner: Node) -> None:
-        if self.symbol == "ORDER":
-            owner.args["order"] = self.order_by()
-        if self.accept("LIMIT"):
-            owner.args["limit"] = make_node(exp.Limit, expression=self._row_count())
+def _parse_set_operations(cursor: GrammarCursor, first: Node, *, only_intersect: bool = False) -> tuple[Node, Node]:
+    """Consume the blocks that are combined with `first`. Return the whole query and its last block."""
+    query = last = first
+    _add_locks(cursor, first)
+    while word := cursor.accept_any(("INTERSECT",) if only_intersect else _SET_OPERATIONS):
+        is_distinct = cursor.accept_any(("ALL", "DISTINCT")) != "ALL"
+        right = last = _values_to_select(_parse_query_block(cursor))
+        _add_locks(cursor, last)
+        if word != "INTERSECT" and cursor.symbol == "INTERSECT":
+            right, last = _parse_set_operations(cursor, right, only_intersect=True)
+            right = make_node(exp.Subquery, this=right)
+        left = _values_to_select(query)
+        query = make_node(_SET_OPERATIONS[word], this=left, distinct=is_distinct, expression=right)
+    return query, last
 
-    def _add_offset(self, query: Node) -> None:
-        if (limit := query.args.get("limit")) and (word := self.accept_any((",", "OFFSET"))):
-            offset = self._row_count()
-            if word == ",":
-                offset, limit.args["expression"] = limit.expression, offset
-            query.args["offset"] = make_node(exp.Offset, expression=offset)
 
-    def _row_count(self) -> Node:
-        """Consume a number, or a stored program's variable."""
-        return make_column([self.name()]) if self.is_name else self.literal(INTEGER, PARAMETER)
+def add_where(cursor: GrammarCursor, owner: Node) -> None:
+    if cursor.accept("WHERE"):
+        owner.args["where"] = make_node(exp.Where, this=parse_expression(cursor))
 
-    def _query_block(self) -> Node:
-        if self.symbol == "(":
-            return make_node(exp.Subquery, this=self.enclosed_query())
-        if self.accept("TABLE"):
-            return _select_all(self.table_name())
-        if not self.accept("VALUES"):
-            return self.attach_hints(self.position, self._select())
-        if self.position == 1 and self.symbol != "ROW":  # Only a nested VALUES may omit the word.
-            self.refuse()
-        return self.rows()
 
-    def attach_hints(self, position: int, block: Node) -> Node:
-        """Return `block` with the optimizer hints of its keyword, which is at `position`."""
-        if isinstance(keyword := self.tokens[position], HintedKeyword):
-            block.meta[COMMENT] = keyword.comment
-        return block
+def add_order_and_limit(cursor: GrammarCursor, owner: Node) -> None:
+    if cursor.symbol == "ORDER":
+        owner.args["order"] = parse_order_by(cursor)
+    if cursor.accept("LIMIT"):
+        owner.args["limit"] = make_node(exp.Limit, expression=_parse_row_count(cursor))
 
-    def rows(self) -> Node:
-        return make_node(exp.Values, expressions=self.comma_list(self._row))
 
-    def _row(self) -> Node:
-        if self.symbol == "ROW":
-            values = [make_call(self.advance(), self.enclosed_list(self.value, allow_empty=True))]
+def _add_offset(cursor: GrammarCursor, query: Node) -> None:
+    if (limit := query.args.get("limit")) and (word := cursor.accept_any((",", "OFFSET"))):
+        offset = _parse_row_count(cursor)
+        if word == ",":
+            offset, limit.args["expression"] = limit.expression, offset
+        query.args["offset"] = make_node(exp.Offset, expression=offset)
+
+
+def _parse_row_count(cursor: GrammarCursor) -> Node:
+    """Consume a number, or a stored program's variable."""
+    return make_column([cursor.name()]) if cursor.is_name else cursor.literal(INTEGER, PARAMETER)
+
+
+def _parse_query_block(cursor: GrammarCursor) -> Node:
+    if cursor.symbol == "(":
+        return make_node(exp.Subquery, this=parse_enclosed_query(cursor))
+    if cursor.accept("TABLE"):
+        return _select_all(parse_table_name(cursor))
+    if not cursor.accept("VALUES"):
+        return attach_hints(cursor, cursor.position, _parse_select(cursor))
+    if cursor.position == 1 and cursor.symbol != "ROW":  # Only a nested VALUES may omit the word.
+        cursor.refuse()
+    return parse_rows(cursor)
+
+
+def attach_hints(cursor: GrammarCursor, position: int, block: Node) -> Node:
+    """Return `block` with the optimizer hints of its keyword, which is at `position`."""
+    if isinstance(keyword := cursor.tokens[position], HintedKeyword):
+        block.meta[COMMENT] = keyword.comment
+    return block
+
+
+def parse_rows(cursor: GrammarCursor) -> Node:
+    return make_node(exp.Values, expressions=cursor.comma_list(_parse_row))
+
+
+def _parse_row(cursor: GrammarCursor) -> Node:
+    if cursor.symbol == "ROW":
+        values = [make_call(cursor.advance(), cursor.enclosed_list(parse_value, allow_empty=True))]
+    else:
+        values = cursor.enclosed_list(parse_row_value, allow_empty=True)
+    return make_node(exp.Tuple, expressions=values)
+
+
+def parse_row_value(cursor: GrammarCursor) -> Node:
+    """Consume an expression, or DEFAULT as a keyword."""
+    return exp.Var(this="DEFAULT") if cursor.peek() != "(" and cursor.accept("DEFAULT") else parse_expression(cursor)
+
+
+def parse_value(cursor: GrammarCursor) -> Node:
+    """Consume an expression, or DEFAULT as a column."""
+    is_default = cursor.symbol == "DEFAULT" and cursor.peek() != "("
+    return make_column([make_identifier(cursor.advance())]) if is_default else parse_expression(cursor)
+
+
+def _parse_select(cursor: GrammarCursor) -> Node:
+    cursor.expect("SELECT")
+    distinct, modifiers = _parse_select_modifiers(cursor)
+    items: list[Node] = [exp.Star()] if cursor.accept("*") else []
+    if not items or cursor.accept(","):
+        items += cursor.comma_list(parse_select_item)
+    select = make_node(exp.Select, distinct=distinct, expressions=items, limit=None, operation_modifiers=modifiers)
+    _add_into(cursor, select)
+    if cursor.accept("FROM"):
+        is_dual = cursor.symbol == "DUAL"
+        first = make_node(exp.Table, this=make_identifier(cursor.advance())) if is_dual else parse_table(cursor)
+        select.args["from_"] = make_node(exp.From, this=first)
+        if modifiers and any(modifier.this == "STRAIGHT_JOIN" for modifier in modifiers):
+            first.meta[FIXED_ORDER] = True
+        if not is_dual:
+            add_joins(cursor, select)
+    add_where(cursor, select)
+    if cursor.accept("GROUP", "BY"):
+        select.args["group"] = group = make_node(exp.Group, expressions=cursor.comma_list(parse_group_term))
+        if cursor.peek() == "ROLLUP":
+            cursor.expect("WITH", "ROLLUP")
+            group.args["rollup"] = [exp.Rollup()]
+    if cursor.accept("HAVING"):
+        select.args["having"] = make_node(exp.Having, this=parse_expression(cursor))
+    if cursor.accept("WINDOW"):
+        select.args["windows"] = cursor.comma_list(_parse_named_window)
+    return select
+
+
+def _parse_select_modifiers(cursor: GrammarCursor) -> tuple[Node | None, list[Node] | None]:
+    """Consume the words after SELECT. Return the node of DISTINCT, and those of the other modifiers."""
+    distinct, has_all, others = None, False, list[Node]()
+    while word := cursor.accept_any(SELECT_MODIFIERS):
+        if word == "ALL":
+            has_all = True
+        elif word in ("DISTINCT", "DISTINCTROW"):
+            distinct = exp.Distinct()
         else:
-            values = self.enclosed_list(self.row_value, allow_empty=True)
-        return make_node(exp.Tuple, expressions=values)
+            others.append(exp.Var(this=word))
+        if distinct and has_all:
+            cursor.refuse()
+    return distinct, others or None
 
-    def row_value(self) -> Node:
-        """Consume an expression, or DEFAULT as a keyword."""
-        return exp.Var(this="DEFAULT") if self.peek() != "(" and self.accept("DEFAULT") else self.expression()
 
-    def value(self) -> Node:
-        """Consume an expression, or DEFAULT as a column."""
-        is_default = self.symbol == "DEFAULT" and self.peek() != "("
-        return make_column([make_identifier(self.advance())]) if is_default else self.expression()
+def _parse_named_window(cursor: GrammarCursor) -> Node:
+    name = cursor.name()
+    cursor.expect("AS")
+    return parse_window(cursor, name)
 
-    def _select(self) -> Node:
-        self.expect("SELECT")
-        distinct, modifiers = self._select_modifiers()
-        items: list[Node] = [exp.Star()] if self.accept("*") else []
-        if not items or self.accept(","):
-            items += self.comma_list(self.select_item)
-        select = make_node(exp.Select, distinct=distinct, expressions=items, limit=None, operation_modifiers=modifiers)
-        self._add_into(select)
-        if self.accept("FROM"):
-            is_dual = self.symbol == "DUAL"
-            first = make_node(exp.Table, this=make_identifier(self.advance())) if is_dual else self.table()
-            select.args["from_"] = make_node(exp.From, this=first)
-            if modifiers and any(modifier.this == "STRAIGHT_JOIN" for modifier in modifiers):
-                first.meta[FIXED_ORDER] = True
-            if not is_dual:
-                self.add_joins(select)
-        self.add_where(select)
-        if self.accept("GROUP", "BY"):
-            select.args["group"] = group = make_node(exp.Group, expressions=self.comma_list(self.group_term))
-            if self.peek() == "ROLLUP":
-                self.expect("WITH", "ROLLUP")
-                group.args["rollup"] = [exp.Rollup()]
-        if self.accept("HAVING"):
-            select.args["having"] = make_node(exp.Having, this=self.expression())
-        if self.accept("WINDOW"):
-            select.args["windows"] = self.comma_list(self._named_window)
-        return select
 
-    def _select_modifiers(self) -> tuple[Node | None, list[Node] | None]:
-        """Consume the words after SELECT. Return the node of DISTINCT, and those of the other modifiers."""
-        distinct, has_all, others = None, False, list[Node]()
-        while word := self.accept_any(SELECT_MODIFIERS):
-            if word == "ALL":
-                has_all = True
-            elif word in ("DISTINCT", "DISTINCTROW"):
-                distinct = exp.Distinct()
-            else:
-                others.append(exp.Var(this=word))
-            if distinct and has_all:
-                self.refuse()
-        return distinct, others or None
+def parse_select_item(cursor: GrammarCursor) -> Node:
+    if cursor.peek() == "." and (cursor.peek(2) == "*" or (cursor.peek(3) == "." and cursor.peek(4) == "*")):
+        parts = cursor.dotted_name(2)
+        cursor.expect(".", "*")
+        return make_column([*parts, exp.Star()])
+    item = parse_expression(cursor)
+    if cursor.symbol == ",":
+        return item
+    if cursor.symbol == STRING or (cursor.peek() == STRING and cursor.accept("AS")):
+        return parse_string_alias(cursor, item)
+    return make_node(exp.Alias, this=item, alias=name) if (name := parse_alias(cursor)) else item
 
-    def _named_window(self) -> Node:
-        name = self.name()
-        self.expect("AS")
-        return self.window(name)
 
-    def select_item(self) -> Node:
-        if self.peek() == "." and (self.peek(2) == "*" or (self.peek(3) == "." and self.peek(4) == "*")):
-            parts = self.dotted_name(2)
-            self.expect(".", "*")
-            return make_column([*parts, exp.Star()])
-        item = self.expression()
-        if self.symbol == ",":
-            return item
-        if self.symbol == STRING or (self.peek() == STRING and self.accept("AS")):
-            return self.string_alias(item)
-        return make_node(exp.Alias, this=item, alias=name) if (name := self.alias()) else item
+def _parse_into_target(cursor: GrammarCursor) -> Node:
+    return parse_variable(cursor) if cursor.symbol in (VARIABLE, "@") else cursor.name()
 
-    def _add_into(self, query: Node) -> None:
-        if self.accept("INTO"):
-            if self.into is not None:
-                self.refuse()
-            targets = self.comma_list(lambda: self.variable() if self.symbol in (VARIABLE, "@") else self.name())
-            # The tree has room for one target. If one is not a user variable, the planner must see it to refuse it.
-            shown = next((target for target in targets if not isinstance(target, exp.Parameter)), targets[0])
-            if not isinstance(shown, exp.Parameter) and (len(targets) > 1 or "from_" in query.args):
-                self.refuse()
-            query.args["into"] = make_node(exp.Into, this=make_node(exp.Table, this=shown))
-            self.into = query, targets
 
-    def _add_locks(self, query: Node) -> None:
-        while self.symbol in ("FOR", "LOCK"):
-            lock = make_node(exp.Lock, update=False)
-            if not self.accept("LOCK", "IN", "SHARE", "MODE"):
-                self.advance()
-                lock.args["update"] = self.expect_any(("UPDATE", "SHARE")) == "UPDATE"
-                if self.accept("OF"):
-                    lock.args["expressions"] = self.comma_list(lambda: self.table_name(3))
-            if self.accept("NOWAIT"):
-                lock.args["wait"] = True
-            elif self.accept("WAIT"):
-                lock.args["wait"] = self.literal(INTEGER)
-            elif self.accept("SKIP", "LOCKED"):
-                lock.args["wait"] = False
-            query.args.setdefault("locks", []).append(lock)
+def _add_into(cursor: GrammarCursor, query: Node) -> None:
+    if cursor.accept("INTO"):
+        if cursor.into is not None:
+            cursor.refuse()
+        targets = cursor.comma_list(_parse_into_target)
+        # The tree has room for one target. If one is not a user variable, the planner must see it to refuse it.
+        shown = next((target for target in targets if not isinstance(target, exp.Parameter)), targets[0])
+        if not isinstance(shown, exp.Parameter) and (len(targets) > 1 or "from_" in query.args):
+            cursor.refuse()
+        query.args["into"] = make_node(exp.Into, this=make_node(exp.Table, this=shown))
+        cursor.into = query, targets
+
+
+def _add_locks(cursor: GrammarCursor, query: Node) -> None:
+    while cursor.symbol in ("FOR", "LOCK"):
+        lock = make_node(exp.Lock, update=False)
+        if not cursor.accept("LOCK", "IN", "SHARE", "MODE"):
+            cursor.advance()
+            lock.args["update"] = cursor.expect_any(("UPDATE", "SHARE")) == "UPDATE"
+            if cursor.accept("OF"):
+                lock.args["expressions"] = cursor.comma_list(lambda _: parse_table_name(cursor, 3))
+        if cursor.accept("NOWAIT"):
+            lock.args["wait"] = True
+        elif cursor.accept("WAIT"):
+            lock.args["wait"] = cursor.literal(INTEGER)
+        elif cursor.accept("SKIP", "LOCKED"):
+            lock.args["wait"] = False
+        query.args.setdefault("locks", []).append(lock)

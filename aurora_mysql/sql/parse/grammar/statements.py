@@ -2,15 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NoReturn
 
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, unsupported
-from aurora_mysql.sql.parse.grammar.cursor import END, VARIABLE, UnexpectedTokenError
-from aurora_mysql.sql.parse.grammar.operands import make_column
-from aurora_mysql.sql.parse.grammar.queries import QueryGrammar, attach_ctes
+from aurora_mysql.sql.parse.grammar.calls import parse_call
+from aurora_mysql.sql.parse.grammar.cursor import END, VARIABLE, GrammarCursor, RecursiveRules, UnexpectedTokenError
+from aurora_mysql.sql.parse.grammar.expressions import parse_expression, parse_rest_of_expression
+from aurora_mysql.sql.parse.grammar.operands import make_column, parse_column, parse_variable
+from aurora_mysql.sql.parse.grammar.queries import (
+    add_order_and_limit,
+    add_where,
+    attach_ctes,
+    attach_hints,
+    parse_query,
+    parse_rest_of_query,
+    parse_row_value,
+    parse_rows,
+    parse_select_item,
+    parse_value,
+    parse_with_clause,
+)
+from aurora_mysql.sql.parse.grammar.tables import (
+    add_alias,
+    add_joins,
+    add_partitions,
+    parse_alias_with_columns,
+    parse_table,
+    parse_table_name,
+)
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.parse.trees import Node, make_node
@@ -18,144 +40,159 @@ from aurora_mysql.sql.parse.trees import Node, make_node
 _NON_ASSIGNMENTS = frozenset(
     ("NAMES", "CHARACTER", "CHARSET", "TRANSACTION", "PASSWORD", "ROLE", "DEFAULT", "RESOURCE", "ISOLATION", "READ")
 )
+_RULES = RecursiveRules(parse_expression, parse_rest_of_expression, parse_call, parse_query, parse_rest_of_query)
 
 
-class StatementGrammar(QueryGrammar):
-    """The grammar rules for statements."""
-
-    def build(self) -> Node:
-        """Consume all tokens, and return the unlinked tree of their query or write."""
-        tree = self._query_or_write()
-        self.require(self.symbol == END)
-        if self.refused is None:
-            return tree
-        if self._symbols[self.refused - 1 : self.refused + 1] == ["FROM", "LAST"]:
-            raise unsupported("FROM LAST")
-        raise UnexpectedTokenError(self.refused)
-
-    def statement(self) -> None:
-        """Consume a query, a write, CALL or DO."""
-        if self.accept("CALL"):
-            self.dotted_name(2)
-            if self.symbol == "(":
-                self.enclosed_list(self.expression, allow_empty=True)
-        elif self.accept("DO"):
-            self.comma_list(self.select_item)
-        else:
-            self._query_or_write()
-
-    def _query_or_write(self) -> Node:
-        if self.symbol in ("INSERT", "REPLACE"):
-            return self._insert()
-        ctes = self.with_clause()
-        self.require(self.symbol != "WITH")
-        if word := self.accept_any(("UPDATE", "DELETE")):
-            parse_write = self._update if word == "UPDATE" else self._delete
-            return attach_ctes(ctes, self.attach_hints(self.position - 1, parse_write()))
-        return attach_ctes(ctes, self.query())
-
-    def setting(self) -> None:
-        """Consume one assignment of a SET. Other forms (NAMES, TRANSACTION) are left to their own parsers."""
-        self.accept_any(("GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"))
-        if self.symbol in _NON_ASSIGNMENTS:
-            while self.symbol != END:
-                self.advance()
-            return
-        if self.symbol in (VARIABLE, "@"):
-            self.variable()
-        else:
-            self.dotted_name(2)
-        self.expect_any(("=", ":="))
-        if self.peek() != END or not self.accept_any(("ON", "ALL", "BINARY")):
-            self.value()
-
-    def _insert(self) -> Node:
-        replaces = self.advance().upper() == "REPLACE"
-        self.accept_any(("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY"))
-        if not replaces:
-            self.accept("IGNORE")
-        self.accept("INTO")
-        target = self.table_name()
-        self.add_partitions(target)
-        if self.accept("SET"):
-            pairs = self.comma_list(lambda: self._assignment(self._inserted_column, self.row_value))
-            target = make_node(exp.Schema, this=target, expressions=[pair.this for pair in pairs])
-            row = make_node(exp.Tuple, expressions=[pair.expression for pair in pairs])
-            source = make_node(exp.Values, expressions=[row])
-        else:
-            if self.symbol == "(" and self.peek() not in ("SELECT", "WITH", "TABLE", "VALUES", "("):
-                columns = self.enclosed_list(self._inserted_column, allow_empty=True)
-                target = make_node(exp.Schema, this=target, expressions=columns)
-            source = self.rows() if self.accept_any(("VALUES", "VALUE")) else self.query()
-        if self.accept("AS"):
-            if not isinstance(source, exp.Values | exp.Subquery):
-                self.refuse()
-            source.args["alias"] = self.alias_with_columns(self.name())
-        insert = make_node(exp.Insert, this=target, expression=source)
-        if not replaces and self.accept("ON", "DUPLICATE", "KEY", "UPDATE"):
-            changes, action = self._assignments(), exp.Var(this="UPDATE")
-            insert.args["conflict"] = make_node(exp.OnConflict, duplicate=True, expressions=changes, action=action)
-        return insert
-
-    def _inserted_column(self) -> Node:
-        parts = self.dotted_name()
-        return make_column(parts) if len(parts) > 1 else parts[0]
-
-    def _assignments(self) -> list[Node]:
-        return self.comma_list(lambda: self._assignment(self.column, self.value))
-
-    def _assignment(self, target: Callable[[], Node], value: Callable[[], Node]) -> Node:
-        column = target()
-        self.expect_any(("=", ":="))
-        return make_node(exp.EQ, this=column, expression=value())
-
-    def _update(self) -> Node:
-        self.accept("LOW_PRIORITY")
-        ignores = self.accept("IGNORE")
-        tables = self.add_joins(self.table())
-        self.expect("SET")
-        update = make_node(exp.Update, this=tables, expressions=self._assignments())
-        self.add_where(update)
-        self.add_order_and_limit(update)
-        if ignores:
-            update.meta["ignore"] = True
-        return update
-
-    def _delete(self) -> Node:
-        delete = make_node(exp.Delete)
-        while word := self.accept_any(("LOW_PRIORITY", "QUICK", "IGNORE")):
-            if word == "IGNORE":
-                delete.meta["ignore"] = True
-        is_from = self.accept("FROM")
-        first, *others = self.comma_list(self._deleted_table)
-        if is_single := is_from and not others and self.symbol != "USING":
-            self.add_alias(first)
-            self.add_partitions(first)
-            delete.args["this"] = first
-        elif is_from:
-            self.expect("USING")
-            first.args["joins"] = [make_node(exp.Join, this=table) for table in others] or None
-            delete.args.update(this=first, using=[self.add_joins(self.table())])
-        else:
-            self.expect("FROM")
-            delete.args.update(tables=[first, *others], this=self.add_joins(self.table()))
-        self.add_where(delete)
-        if is_single:
-            self.add_order_and_limit(delete)
-        return delete
-
-    def _deleted_table(self) -> Node:
-        table = self.table_name()
-        self.accept(".", "*")
-        return table
+def make_cursor(tokens: Sequence[str], literals: Mapping[int, Node], *, is_stored: bool = False) -> GrammarCursor:
+    """Return a cursor at the first of `tokens`, for any rule of the grammar."""
+    return GrammarCursor(_RULES, tokens, literals, is_stored=is_stored)
 
 
-def _find_bad_token(tokens: Sequence[str], rule: Callable[[StatementGrammar], object]) -> int | None:
+def build_tree(cursor: GrammarCursor) -> Node:
+    """Consume all tokens, and return the unlinked tree of their query or write."""
+    tree = _parse_query_or_write(cursor)
+    cursor.require(cursor.symbol == END)
+    if cursor.refused is None:
+        return tree
+    if cursor.symbols[cursor.refused - 1 : cursor.refused + 1] == ["FROM", "LAST"]:
+        raise unsupported("FROM LAST")
+    raise UnexpectedTokenError(cursor.refused)
+
+
+def parse_statement(cursor: GrammarCursor) -> None:
+    """Consume a query, a write, CALL or DO."""
+    if cursor.accept("CALL"):
+        cursor.dotted_name(2)
+        if cursor.symbol == "(":
+            cursor.enclosed_list(parse_expression, allow_empty=True)
+    elif cursor.accept("DO"):
+        cursor.comma_list(parse_select_item)
+    else:
+        _parse_query_or_write(cursor)
+
+
+def _parse_query_or_write(cursor: GrammarCursor) -> Node:
+    if cursor.symbol in ("INSERT", "REPLACE"):
+        return _parse_insert(cursor)
+    ctes = parse_with_clause(cursor)
+    cursor.require(cursor.symbol != "WITH")
+    if word := cursor.accept_any(("UPDATE", "DELETE")):
+        parse_write = _parse_update if word == "UPDATE" else _parse_delete
+        return attach_ctes(ctes, attach_hints(cursor, cursor.position - 1, parse_write(cursor)))
+    return attach_ctes(ctes, parse_query(cursor))
+
+
+def parse_setting(cursor: GrammarCursor) -> None:
+    """Consume one assignment of a SET. Other forms (NAMES, TRANSACTION) are left to their own parsers."""
+    cursor.accept_any(("GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"))
+    if cursor.symbol in _NON_ASSIGNMENTS:
+        while cursor.symbol != END:
+            cursor.advance()
+        return
+    if cursor.symbol in (VARIABLE, "@"):
+        parse_variable(cursor)
+    else:
+        cursor.dotted_name(2)
+    cursor.expect_any(("=", ":="))
+    if cursor.peek() != END or not cursor.accept_any(("ON", "ALL", "BINARY")):
+        parse_value(cursor)
+
+
+def _parse_insert(cursor: GrammarCursor) -> Node:
+    replaces = cursor.advance().upper() == "REPLACE"
+    cursor.accept_any(("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY"))
+    if not replaces:
+        cursor.accept("IGNORE")
+    cursor.accept("INTO")
+    target = parse_table_name(cursor)
+    add_partitions(cursor, target)
+    if cursor.accept("SET"):
+        pairs = cursor.comma_list(lambda _: _parse_assignment(cursor, _parse_inserted_column, parse_row_value))
+        target = make_node(exp.Schema, this=target, expressions=[pair.this for pair in pairs])
+        row = make_node(exp.Tuple, expressions=[pair.expression for pair in pairs])
+        source = make_node(exp.Values, expressions=[row])
+    else:
+        if cursor.symbol == "(" and cursor.peek() not in ("SELECT", "WITH", "TABLE", "VALUES", "("):
+            columns = cursor.enclosed_list(_parse_inserted_column, allow_empty=True)
+            target = make_node(exp.Schema, this=target, expressions=columns)
+        source = parse_rows(cursor) if cursor.accept_any(("VALUES", "VALUE")) else parse_query(cursor)
+    if cursor.accept("AS"):
+        if not isinstance(source, exp.Values | exp.Subquery):
+            cursor.refuse()
+        source.args["alias"] = parse_alias_with_columns(cursor, cursor.name())
+    insert = make_node(exp.Insert, this=target, expression=source)
+    if not replaces and cursor.accept("ON", "DUPLICATE", "KEY", "UPDATE"):
+        changes, action = _parse_assignments(cursor), exp.Var(this="UPDATE")
+        insert.args["conflict"] = make_node(exp.OnConflict, duplicate=True, expressions=changes, action=action)
+    return insert
+
+
+def _parse_inserted_column(cursor: GrammarCursor) -> Node:
+    parts = cursor.dotted_name()
+    return make_column(parts) if len(parts) > 1 else parts[0]
+
+
+def _parse_assignments(cursor: GrammarCursor) -> list[Node]:
+    return cursor.comma_list(lambda _: _parse_assignment(cursor, parse_column, parse_value))
+
+
+def _parse_assignment(
+    cursor: GrammarCursor, target: Callable[[GrammarCursor], Node], value: Callable[[GrammarCursor], Node]
+) -> Node:
+    column = target(cursor)
+    cursor.expect_any(("=", ":="))
+    return make_node(exp.EQ, this=column, expression=value(cursor))
+
+
+def _parse_update(cursor: GrammarCursor) -> Node:
+    cursor.accept("LOW_PRIORITY")
+    ignores = cursor.accept("IGNORE")
+    tables = add_joins(cursor, parse_table(cursor))
+    cursor.expect("SET")
+    update = make_node(exp.Update, this=tables, expressions=_parse_assignments(cursor))
+    add_where(cursor, update)
+    add_order_and_limit(cursor, update)
+    if ignores:
+        update.meta["ignore"] = True
+    return update
+
+
+def _parse_delete(cursor: GrammarCursor) -> Node:
+    delete = make_node(exp.Delete)
+    while word := cursor.accept_any(("LOW_PRIORITY", "QUICK", "IGNORE")):
+        if word == "IGNORE":
+            delete.meta["ignore"] = True
+    is_from = cursor.accept("FROM")
+    first, *others = cursor.comma_list(_parse_deleted_table)
+    if is_single := is_from and not others and cursor.symbol != "USING":
+        add_alias(cursor, first)
+        add_partitions(cursor, first)
+        delete.args["this"] = first
+    elif is_from:
+        cursor.expect("USING")
+        first.args["joins"] = [make_node(exp.Join, this=table) for table in others] or None
+        delete.args.update(this=first, using=[add_joins(cursor, parse_table(cursor))])
+    else:
+        cursor.expect("FROM")
+        delete.args.update(tables=[first, *others], this=add_joins(cursor, parse_table(cursor)))
+    add_where(cursor, delete)
+    if is_single:
+        add_order_and_limit(cursor, delete)
+    return delete
+
+
+def _parse_deleted_table(cursor: GrammarCursor) -> Node:
+    table = parse_table_name(cursor)
+    cursor.accept(".", "*")
+    return table
+
+
+def _find_bad_token(tokens: Sequence[str], rule: Callable[[GrammarCursor], object]) -> int | None:
     """Return the index of the first token that `rule` rejects (the token count if input ends early), or None."""
-    grammar = StatementGrammar(tokens, {})
+    cursor = make_cursor(tokens, {})
     try:
-        rule(grammar)
-        grammar.require(grammar.symbol == END)
+        rule(cursor)
+        cursor.require(cursor.symbol == END)
     except UnexpectedTokenError as error:
         return error.position
     return None
@@ -163,30 +200,30 @@ def _find_bad_token(tokens: Sequence[str], rule: Callable[[StatementGrammar], ob
 
 def raise_syntax_error(text: str) -> NoReturn:
     """Raise 1064 for a statement whose rewritten tokens have no tree. Its `text` is parsed to locate the error."""
-    _check(text, StatementGrammar.build)
+    _check(text, build_tree)
     raise syntax_error(text, 0)
 
 
 def check_tokens(tokens: Sequence[str], text: str) -> None:
     """Raise 1064 unless `tokens` form a statement. They derive from `text`, but may be rewritten or parameterized."""
-    if _find_bad_token(tokens, StatementGrammar.statement) is not None:
+    if _find_bad_token(tokens, parse_statement) is not None:
         check_text(text)
         raise syntax_error(text, 0)
 
 
 def check_text(text: str) -> None:
     """Raise 1064 unless `text` is a valid query or DML statement."""
-    _check(text, StatementGrammar.statement)
+    _check(text, parse_statement)
 
 
 def check_expression(text: str) -> None:
     """Raise 1064 unless `text` is a valid expression."""
-    _check(text, StatementGrammar.expression)
+    _check(text, parse_expression)
 
 
 def check_setting(text: str) -> None:
     """Raise 1064 unless `text` is valid after SET."""
-    _check(text, StatementGrammar.setting)
+    _check(text, parse_setting)
 
 
 def parse_enclosed_expression(cursor: TokenCursor) -> str:
@@ -196,7 +233,7 @@ def parse_enclosed_expression(cursor: TokenCursor) -> str:
     return source
 
 
-def _check(text: str, rule: Callable[[StatementGrammar], object]) -> None:
+def _check(text: str, rule: Callable[[GrammarCursor], object]) -> None:
     starts: list[int] = []
     statements = split(text, starts=starts)
     index = _find_bad_token(statements[0].tokens if statements else (), rule)

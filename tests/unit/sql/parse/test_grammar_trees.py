@@ -11,7 +11,7 @@ from sqlglot import exp, parse_one
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.fingerprint import parameterize
-from aurora_mysql.sql.parse.grammar.statements import StatementGrammar, check_text
+from aurora_mysql.sql.parse.grammar.statements import build_tree, check_text, make_cursor
 from aurora_mysql.sql.parse.parser import ParsedFingerprint, parse_fingerprint, parse_one_mysql
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.parse.trees import link_tree
@@ -53,7 +53,7 @@ def describe(value: Any) -> Any:
 
 
 def build(sql: str) -> exp.Expression:
-    tree = StatementGrammar(split(sql)[0].tokens, {}, is_stored=True).build()
+    tree = build_tree(make_cursor(split(sql)[0].tokens, {}, is_stored=True))
     link_tree(tree)
     return tree
 
