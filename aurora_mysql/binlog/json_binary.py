@@ -8,7 +8,6 @@ import re
 import struct
 from datetime import timedelta
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.binlog import temporal
 from aurora_mysql.binlog.column_format import FieldType
@@ -17,6 +16,7 @@ from aurora_mysql.binlog.wire import PARSE_ERRORS, BinlogError, Cursor
 from aurora_mysql.catalog.values.json_format import MAX_JSON_DEPTH
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 
 _SMALL_OBJECT, _LARGE_OBJECT, _SMALL_ARRAY, _LARGE_ARRAY, _LITERAL = range(5)
@@ -36,7 +36,7 @@ _TIME_TAGS[FieldType.OLD_TIMESTAMP] = JsonTag.DATETIME
 _BASE64_PREFIX = "base64:type"
 
 
-def decode_json(data: bytes) -> Any:
+def decode_json(data: bytes) -> JsonNode:
     """Decode a document. MySQL reads an empty one, which a NOT NULL column can have, as JSON's null."""
     return _Document(data).read_value(data[0], 1, 0) if data else None
 
@@ -62,7 +62,7 @@ class _Document:
                 return self._read(offset + index + 1, size)
         raise BinlogError("a JSON string has an invalid length")
 
-    def read_value(self, kind: int, offset: int, depth: int) -> Any:
+    def read_value(self, kind: int, offset: int, depth: int) -> JsonNode:
         if kind == _STRING:
             return self._read_sized(offset).decode()
         if kind in _SCALARS:
@@ -73,7 +73,7 @@ class _Document:
             raise BinlogError("a JSON document has an unknown type or is nested too deeply")
         return self._read_container(kind, offset, depth + 1)
 
-    def _read_container(self, kind: int, start: int, depth: int) -> Any:
+    def _read_container(self, kind: int, start: int, depth: int) -> JsonNode:
         width = _LARGE if kind in (_LARGE_OBJECT, _LARGE_ARRAY) else _SMALL
         is_object = kind in (_SMALL_OBJECT, _LARGE_OBJECT)
         count = int.from_bytes(self._read(start, width), "little")
@@ -96,7 +96,7 @@ def _count_entry_bytes(key_count: int, value_count: int, width: int) -> int:
     return key_count * (width + _KEY_LENGTH_BYTES) + value_count * (1 + width)
 
 
-def _decode_scalar(kind: int, data: bytes) -> Any:
+def _decode_scalar(kind: int, data: bytes) -> JsonNode:
     (number,) = _SCALARS[kind].unpack_from(data)
     if not math.isfinite(number):
         raise BinlogError("a JSON number is not finite")
@@ -127,12 +127,12 @@ def _format_packed_time(tag: JsonTag, packed: int) -> str:
     return text.partition(" ")[0] if tag is JsonTag.DATE else text
 
 
-def encode_json(value: Any) -> bytes:
+def encode_json(value: JsonNode) -> bytes:
     kind, data = _encode_value(value)
     return bytes((kind,)) + data
 
 
-def _encode_value(value: Any) -> tuple[int, bytes]:
+def _encode_value(value: JsonNode) -> tuple[int, bytes]:
     if isinstance(value, Decimal | TaggedString) and (opaque := _encode_opaque(value)) is not None:
         return _OPAQUE, bytes(opaque[:1]) + _pack_sized(opaque[1])
     if isinstance(value, str):
@@ -145,7 +145,7 @@ def _encode_value(value: Any) -> tuple[int, bytes]:
     return kind, _SCALARS[kind].pack(value)
 
 
-def _choose_number_kind(number: float) -> int:
+def _choose_number_kind(number: float | Decimal) -> int:
     """Return the type that MySQL's parser gives a number."""
     if isinstance(number, float) or not -(2**63) <= number < 2**64:
         return _DOUBLE
@@ -162,7 +162,7 @@ def _pack_sized(data: bytes) -> bytes:
     return prefix + bytes((size,)) + data
 
 
-def _encode_container(container: dict[str, Any] | list[Any]) -> tuple[int, bytes]:
+def _encode_container(container: dict[str, JsonNode] | list[JsonNode]) -> tuple[int, bytes]:
     if isinstance(container, dict):
         keys = sorted((key.encode() for key in container), key=lambda key: (len(key), key))
         if keys and len(keys[-1]) >= 256**_KEY_LENGTH_BYTES:

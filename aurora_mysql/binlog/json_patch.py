@@ -10,6 +10,7 @@ from typing import Any
 from aurora_mysql.binlog.json_binary import decode_json
 from aurora_mysql.binlog.wire import PARSE_ERRORS, BinlogError, Cursor
 from aurora_mysql.catalog.values.json_format import MAX_JSON_DEPTH, dump_json, parse_json
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import MySQLError
 
 _REPLACE, _INSERT, _REMOVE = range(3)
@@ -52,13 +53,13 @@ def _parse_path(text: str) -> list[str | int]:
     ]
 
 
-def _has_step(parent: Any, step: str | int) -> bool:
+def _has_step(parent: JsonNode, step: str | int) -> bool:
     if isinstance(step, str):
         return isinstance(parent, dict) and step in parent
     return isinstance(parent, list) and -len(parent) <= step < len(parent)
 
 
-def _change(holder: list[Any], operation: int, path: list[str | int], value: Any) -> None:
+def _change(holder: list[JsonNode], operation: int, path: list[str | int], value: JsonNode) -> None:
     parent: Any = holder
     last: str | int = 0
     for step in path:

@@ -7,19 +7,19 @@ does log is compared with our table. If it logs the columns' names, our table ma
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any
 
 from aurora_mysql.binlog.charsets import find_charset
 from aurora_mysql.binlog.column_format import ColumnFormat, FieldType, choose_format
 from aurora_mysql.binlog.events import EventType, Rows
 from aurora_mysql.binlog.json_patch import JsonPatch
 from aurora_mysql.binlog.table_map import TableMap, encode_members
-from aurora_mysql.binlog.values import ValueReader, build_reader
+from aurora_mysql.binlog.values import build_reader
 from aurora_mysql.binlog.wire import PARSE_ERRORS, BinlogError, count_bitmap_bytes
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.catalog.type_names import INTEGER_BITS
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 
@@ -32,8 +32,10 @@ class Missing(enum.Enum):
 
 MISSING = Missing.MISSING
 
+#: A `ValueReader`, or the reader of a partial JSON update.
+_Reader = Callable[[bytes, int], tuple[StorageValue | JsonPatch, int]]
 #: The position in our row and the reader of each column in an image.
-_Columns = list[tuple[int, ValueReader]]
+_Columns = Sequence[tuple[int, _Reader]]
 
 _MARIADB_JSON = choose_format(ColumnType("longtext"))
 _PARTIAL_JSON_OPTION = 1
@@ -46,7 +48,7 @@ class RowReader:
     def __init__(self, table_map: TableMap, table: Table) -> None:
         columns = _match_columns(table_map, table)
         self._table = table
-        self._empty_row: list[Any] = [MISSING] * len(table.columns)
+        self._empty_row: list[StorageValue | JsonPatch | Missing] = [MISSING] * len(table.columns)
         self._columns = [
             (table.position[column.name.lower()], build_reader(column.type, column_format))
             for column, column_format in zip(columns, table_map.formats, strict=True)
@@ -118,7 +120,7 @@ class RowReader:
         return self._read_image(columns, data, start)
 
 
-def _build_patch_reader(document: str | Missing | None) -> ValueReader:
+def _build_patch_reader(document: str | Missing | None) -> _Reader:
     def read(data: bytes, offset: int) -> tuple[str | JsonPatch, int]:
         start = offset + _PATCH_LENGTH_BYTES
         end = start + int.from_bytes(data[offset:start], "little")

@@ -7,7 +7,6 @@ import math
 import struct
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 from aurora_mysql.binlog import temporal
 from aurora_mysql.binlog.charsets import get_codec
@@ -18,16 +17,18 @@ from aurora_mysql.binlog.wire import BinlogError, count_bitmap_bytes
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES, INTEGER_BITS
 from aurora_mysql.catalog.values.json_format import dump_json, normalise_json, parse_json
+from aurora_mysql.catalog.values.value_types import StorageValue
+from aurora_mysql.util.json_types import JsonInput
 
 #: Returns the value at an offset, and the offset after it. The caller checks that this is within the data.
-ValueReader = Callable[[bytes, int], tuple[Any, int]]
-_Decode = Callable[[bytes], Any]
+ValueReader = Callable[[bytes, int], tuple[StorageValue, int]]
+_Decode = Callable[[bytes], StorageValue]
 #: Converts a text for a row image, or returns None if MySQL can't store the text.
 _Encode = Callable[[str], bytes | None]
 
 _BASE_YEAR = 1900
 #: For each type: the bytes without the fraction, whether half of their range is added, and the conversion.
-_TIMES: dict[FieldType, tuple[int, bool, Callable[[int, int], Any]]] = {
+_TIMES: dict[FieldType, tuple[int, bool, Callable[[int, int], StorageValue]]] = {
     FieldType.TIME: (3, True, temporal.join_time),
     FieldType.DATETIME: (5, True, temporal.join_datetime),
     FieldType.TIMESTAMP: (4, False, temporal.join_timestamp),
@@ -69,7 +70,7 @@ def describe_column(column_type: ColumnType) -> tuple[str, _Encode | None]:
     """Return the JSON of a column's `Format` in `core/native/src/binlog/images.rs`, and the conversion of its text."""
     field_type, size, scale = choose_format(column_type)
     name, members, convert = field_type.name.lower(), column_type.values, None
-    described: Any
+    described: JsonInput
     match field_type:
         case FieldType.CHAR | FieldType.VARCHAR | FieldType.BLOB | FieldType.GEOMETRY:
             length_bytes = size if field_type in (FieldType.BLOB, FieldType.GEOMETRY) else 1 if size <= 0xFF else 2
@@ -119,12 +120,12 @@ def _build_fixed(size: int, decode: _Decode) -> ValueReader:
     return lambda data, offset: (decode(data[offset : offset + size]), offset + size)
 
 
-def _build_numbered(size: int, to_value: Callable[[int], Any]) -> ValueReader:
+def _build_numbered(size: int, to_value: Callable[[int], StorageValue]) -> ValueReader:
     return lambda data, offset: (to_value(int.from_bytes(data[offset : offset + size], "little")), offset + size)
 
 
 def _build_sized(length_bytes: int, max_bytes: int, decode: _Decode) -> ValueReader:
-    def read(data: bytes, offset: int) -> tuple[Any, int]:
+    def read(data: bytes, offset: int) -> tuple[StorageValue, int]:
         start = offset + length_bytes
         size = int.from_bytes(data[offset:start], "little")
         if size > max_bytes:
@@ -164,7 +165,7 @@ def _build_time(field_type: FieldType, digits: int) -> ValueReader:
     size, fraction_bits, unit_us = whole_bytes + fraction_bytes, 8 * fraction_bytes, 100 ** (3 - fraction_bytes)
     bias = 256**size // 2 if is_biased else 0
 
-    def decode(data: bytes) -> Any:
+    def decode(data: bytes) -> StorageValue:
         fields, fraction = temporal.split_fraction(int.from_bytes(data, "big") - bias, fraction_bits)
         return join(fields, fraction * unit_us)
 

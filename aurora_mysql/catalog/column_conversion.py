@@ -28,6 +28,7 @@ from aurora_mysql.catalog.values.logged_converters import (
 )
 from aurora_mysql.catalog.values.string_converters import to_column_string
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, DateRules, ZeroDate, decode_zero_date, encode_zero_date
 
 _INTEGERS = {"tinyint", "smallint", "mediumint", "int", "bigint", "year", "bit"}
@@ -76,7 +77,7 @@ def _type_of(fields: list[Any]) -> ColumnType:
     return ColumnType(name, length, scale, unsigned, zerofill, tuple(values), charset, collation)
 
 
-def parse_stored_value(text: str, old: ColumnType, zone: dt.tzinfo, *, numeric: bool) -> Any:
+def parse_stored_value(text: str, old: ColumnType, zone: dt.tzinfo, *, numeric: bool) -> StorageValue:
     """Parse `text` into the value that MySQL would assign to the new column."""
     kind = old.name
     if kind in _INTEGERS:
@@ -98,7 +99,7 @@ def parse_stored_value(text: str, old: ColumnType, zone: dt.tzinfo, *, numeric: 
     return text
 
 
-def _date_value(text: str, kind: str, zone: dt.tzinfo) -> Any:
+def _date_value(text: str, kind: str, zone: dt.tzinfo) -> StorageValue:
     try:
         if kind == "date":
             return dt.date.fromisoformat(text)
@@ -117,7 +118,7 @@ def make_column_converter(
     today: dt.date | None,
     dates: DateRules = ANY_DATE,
     is_logged: bool = False,
-) -> Callable[[str, int, Warn], Any]:
+) -> Callable[[str, int, Warn], StorageValue]:
     """Return a function that converts a string from :func:`conversion_source` to the new column's storage value.
 
     `today` is the date used to turn a TIME into a datetime, and `dates` says which zero dates sql_mode allows.
@@ -138,7 +139,7 @@ def make_column_converter(
     old_codec = None if is_logged and old.charset == "latin1" else NON_UTF8_CODECS.get(old.charset or "")
     byte_codec = old_codec if new.type.name in BINARY_TYPES else None
 
-    def run(text: str, row: int, warn: Warn) -> Any:
+    def run(text: str, row: int, warn: Warn) -> StorageValue:
         if not text and old.name == new.type.name == "enum":
             return text  # keep the special error value ''
         if byte_codec is not None:
@@ -164,7 +165,7 @@ def make_column_converter(
     return run
 
 
-def _match_by_digits(value: Any, old: ColumnType, new: ColumnType) -> Any:
+def _match_by_digits(value: StorageValue, old: ColumnType, new: ColumnType) -> StorageValue:
     """Apply the two rules in which ALTER TABLE differs from an assignment.
 
     A number becomes the ENUM or SET member that has its digits, not the one at its position. A string of digits
@@ -173,8 +174,9 @@ def _match_by_digits(value: Any, old: ColumnType, new: ColumnType) -> Any:
     if new.name in ("enum", "set") and isinstance(value, int | float | Decimal) and old.name != "bit":
         digits = str(value).removesuffix(".0") if isinstance(value, float) else str(value)
         return digits if digits in new.values else value
-    is_number = new.name == "bit" and old.name in _TEXTS and re.fullmatch(r"[0-9]{1,20}", value)
-    return int(value) if is_number else value
+    if new.name == "bit" and old.name in _TEXTS and isinstance(value, str) and re.fullmatch(r"[0-9]{1,20}", value):
+        return int(value)
+    return value
 
 
 def _ignore(level: str, errno: int, message: str) -> None:
@@ -182,7 +184,7 @@ def _ignore(level: str, errno: int, message: str) -> None:
 
 
 @lru_cache(maxsize=256)
-def _compile_spec(spec: str) -> Callable[[str, int, Warn], Any]:
+def _compile_spec(spec: str) -> Callable[[str, int, Warn], StorageValue]:
     # Specs logged by earlier versions have no date.
     old, new, name, zone, *today = json.loads(spec)
     day = dt.date.fromisoformat(today[0]) if today else None

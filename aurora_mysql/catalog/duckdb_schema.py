@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.collations.keys import (
     KEYS_VERSION,
@@ -28,6 +27,7 @@ from aurora_mysql.catalog.collations.keys import (
 from aurora_mysql.catalog.collations.unicode.collator import has_unspelled_weights
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Catalog, Column, ColumnType, Index, Table
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.errors import unsupported
 
@@ -102,7 +102,7 @@ def needs_collation_key(column: Column) -> bool:
     )
 
 
-def physical_key(value: Any, collation: str | None) -> Any:
+def physical_key(value: StorageValue, collation: str | None) -> StorageValue:
     """Return what the hidden key column stores for `value`."""
     if isinstance(value, str):
         return collation_key(value, collation)
@@ -185,7 +185,7 @@ def match_condition(column: Column, collation: str | None, stored: str, wanted: 
 
 
 def prefix_key_expression(
-    table: Table, column: Column, length: int, keys: Iterable[Any], alias: str = "", *, is_irregular: bool
+    table: Table, column: Column, length: int, keys: Iterable[object], alias: str = "", *, is_irregular: bool
 ) -> str:
     """Return DuckDB SQL for a column's prefix, to be compared with the normalized values `keys`."""
     prefix, collation = prefix_expression(column, length, alias), key_collation(table, column)

@@ -18,6 +18,9 @@ from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTrigger
 from aurora_mysql.catalog.stored_programs import Event, Routine, Trigger
 
+#: The value of a system variable. Each variable has the type of its default.
+VariableValue = bool | int | float | str | None
+
 #: Name of the hidden auto-numbered key column of a table that has no usable primary or unique key.
 HIDDEN_KEY = "__rowid"
 
@@ -143,7 +146,7 @@ class Index:
         """The index type that information_schema reports."""
         return "BTREE" if self.kind in (MULTI_VALUED, UNIQUE_MULTI_VALUED) else self.kind
 
-    def truncate_to_prefixes(self, values: Sequence[Any]) -> Sequence[Any]:
+    def truncate_to_prefixes(self, values: Sequence[object]) -> Sequence[object]:
         """Truncate the values of the index's columns to their prefix lengths."""
         if all(part.length is None for part in self.parts):
             return values
@@ -362,7 +365,7 @@ class Catalog:
     views: Mapping[tuple[str, str], View] = field(default_factory=dict)
     users: Mapping[tuple[str, str], User] = field(default_factory=dict)
     grants: Mapping[tuple[str, str, str, str], Grant] = field(default_factory=dict)
-    globals: Mapping[str, Any] = field(default_factory=dict)
+    globals: Mapping[str, VariableValue] = field(default_factory=dict)
     routines: Mapping[tuple[str, str, str], Routine] = field(default_factory=dict)
     triggers: Mapping[tuple[str, str], Trigger] = field(default_factory=dict)
     events: Mapping[tuple[str, str], Event] = field(default_factory=dict)
@@ -465,7 +468,7 @@ class CatalogDelta:
     views: Mapping[tuple[str, str], View | None] = field(default_factory=dict)
     users: Mapping[tuple[str, str], User | None] = field(default_factory=dict)
     grants: Mapping[tuple[str, str, str, str], Grant | None] = field(default_factory=dict)
-    globals: Mapping[str, Any] = field(default_factory=dict)
+    globals: Mapping[str, VariableValue] = field(default_factory=dict)
     next_table_id: int | None = None
     routines: Mapping[tuple[str, str, str], Routine | None] = field(default_factory=dict)
     triggers: Mapping[tuple[str, str], Trigger | None] = field(default_factory=dict)

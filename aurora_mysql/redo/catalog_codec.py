@@ -24,7 +24,7 @@ FORMAT = 1
 _TUPLE, _FROZENSET, _DEFINITION = 1, 2, 3
 
 #: Append only: a class's position + 1 is its number in the format.
-_CLASSES: tuple[type[Any], ...] = (
+_CLASSES: tuple[type, ...] = (
     model.ColumnType,
     model.Column,
     model.IndexPart,
@@ -59,7 +59,7 @@ _ENCODED = "#encoded"
 _T = TypeVar("_T", model.Catalog, model.CatalogDelta)
 
 
-def _default_of(field: dataclasses.Field[Any]) -> Any:
+def _default_of(field: dataclasses.Field[object]) -> object:
     if field.default is not dataclasses.MISSING:
         return field.default
     if field.default_factory is not dataclasses.MISSING:
@@ -67,7 +67,7 @@ def _default_of(field: dataclasses.Field[Any]) -> Any:
     return _MISSING
 
 
-_FIELDS: dict[type[Any], list[tuple[str, Any]]] = {
+_FIELDS: dict[type, list[tuple[str, object]]] = {
     cls: [(f.name, _default_of(f)) for f in dataclasses.fields(cls)] for cls in _CLASSES
 }
 
@@ -110,7 +110,7 @@ def _decode(data: bytes, kind: type[_T]) -> _T:
     return value
 
 
-def _pack(value: Any) -> bytes:
+def _pack(value: object) -> bytes:
     packed: bytes = msgpack.packb(value, default=_encode_extension, strict_types=True)
     return packed
 
@@ -119,7 +119,7 @@ def _unpack(data: bytes) -> Any:
     return msgpack.unpackb(data, ext_hook=_decode_extension, strict_map_key=False)
 
 
-def _encode_definition(value: Any) -> msgpack.ExtType:
+def _encode_definition(value: object) -> msgpack.ExtType:
     kind = type(value)
     fields = {}
     for name, default in _FIELDS[kind]:
@@ -129,7 +129,7 @@ def _encode_definition(value: Any) -> msgpack.ExtType:
     return msgpack.ExtType(_DEFINITION, _pack([_NUMBER[kind], fields]))
 
 
-def _encode_extension(value: Any) -> Any:
+def _encode_extension(value: object) -> object:
     kind = type(value)
     if kind is model.Table:
         # Every schema change encodes the whole catalog, and most tables are unchanged, so cache their encodings.
@@ -139,7 +139,7 @@ def _encode_extension(value: Any) -> Any:
         return attributes[_ENCODED]
     if kind in _NUMBER:
         return _encode_definition(value)
-    if kind is tuple:
+    if type(value) is tuple:
         return msgpack.ExtType(_TUPLE, _pack(list(value)))
     if isinstance(value, frozenset):
         return msgpack.ExtType(_FROZENSET, _pack(sorted(value)))
@@ -154,7 +154,7 @@ def _encode_extension(value: Any) -> Any:
     raise TypeError(f"a {kind.__name__} has no place in the catalog")
 
 
-def _decode_extension(code: int, data: bytes) -> Any:
+def _decode_extension(code: int, data: bytes) -> object:
     if code == _TUPLE:
         return tuple(_unpack(data))
     if code == _FROZENSET:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from aurora_mysql.core._native import decode_changes, encode_change
@@ -15,7 +16,7 @@ from aurora_mysql.redo.column_rows import (
     unpack_before,
 )
 from aurora_mysql.redo.header import FLAG_ARROW, FLAG_ARROW_BEFORE, FLAG_BEFORE
-from aurora_mysql.redo.record import RowsBefore, TableChange
+from aurora_mysql.redo.record import KeyValues, Row, RowDiff, RowsBefore, TableChange
 
 #: The start of a body with the time 0 and one change, because the core decodes only bodies.
 _BODY_OF_ONE = b"\x94\x00\x91"
@@ -56,16 +57,20 @@ def _pack_if_columnar(rows: Any) -> Any:
 
 
 def build_change(
-    table_id: int, upserts: Any, deletes: Any, before: tuple[Any, Any] | None, transactions: bytes | None
+    table_id: int,
+    upserts: Sequence[Row] | bytes,
+    deletes: Sequence[KeyValues] | bytes,
+    before: tuple[Sequence[RowDiff | None] | bytes | None, Sequence[Row | None] | bytes] | None,
+    transactions: bytes | None,
 ) -> TableChange:
     """Return the change for a result of `decode_changes`, in which bytes are an Arrow stream."""
     rows_before = None
     if before is not None:
         old, deleted = before
         rows_before = RowsBefore(
-            unpack_before(old) if type(old) is bytes else old,
-            unpack_arrow(deleted) if type(deleted) is bytes else deleted,
+            unpack_before(old) if isinstance(old, bytes) else old,
+            unpack_arrow(deleted) if isinstance(deleted, bytes) else deleted,
         )
-    upserts = unpack_arrow(upserts) if type(upserts) is bytes else upserts
-    deletes = unpack_arrow(deletes) if type(deletes) is bytes else deletes
+    upserts = unpack_arrow(upserts) if isinstance(upserts, bytes) else upserts
+    deletes = unpack_arrow(deletes) if isinstance(deletes, bytes) else deletes
     return TableChange(table_id, upserts, deletes, rows_before, transactions)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
 import msgpack
 import zstandard
@@ -117,7 +116,7 @@ def encode_large_commit(commit: Commit, changes: CompressedChanges) -> Sequence[
 def _encode_other_fields(commit: Commit) -> tuple[bytes, bytes, int]:
     """Return the bytes of the body before and after the changes, and the flags that they need."""
     flags, pack = 0, _contexts.packer.pack
-    schema: tuple[Any, ...] | None = None
+    schema: tuple[bytes | list[str], ...] | None = None
     if commit.schema is not None:
         schema = (encode_delta(commit.schema.delta), list(commit.schema.statements))
         if commit.schema.before is not None:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import chain
-from typing import Any, final, overload
+from typing import final, overload
 
 import pyarrow as pa
 
-from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.redo.record import Row, RowDiff, TableChange
 
 #: The number of rows converted to Python values at a time during iteration.
 _STEP_ROWS = 2048
@@ -56,13 +56,13 @@ class ColumnRows(Sequence[Row]):
         for start in range(0, len(self), _STEP_ROWS):
             yield from _to_rows(self.table.slice(start, _STEP_ROWS))
 
-    def column(self, position: int) -> Any:
+    def column(self, position: int) -> pa.Array:
         """Return one column as an Arrow array."""
         return self.table.column(position).combine_chunks()
 
 
 @final
-class ColumnsBefore(Sequence[tuple[Any, ...]]):
+class ColumnsBefore(Sequence[RowDiff]):
     """The before-images of many updated rows. `table` has the old values of the columns at `positions`.
 
     It reads like :attr:`RowsBefore.upserts`, except that it may include values that did not change.
@@ -77,20 +77,20 @@ class ColumnsBefore(Sequence[tuple[Any, ...]]):
         return int(self.table.num_rows)
 
     @overload
-    def __getitem__(self, index: int) -> tuple[Any, ...]: ...
+    def __getitem__(self, index: int) -> RowDiff: ...
     @overload
     def __getitem__(self, index: slice) -> ColumnsBefore: ...
-    def __getitem__(self, index: int | slice) -> tuple[Any, ...] | ColumnsBefore:
+    def __getitem__(self, index: int | slice) -> RowDiff | ColumnsBefore:
         if isinstance(index, slice):
             start, stop, step = index.indices(len(self))
             assert step == 1
             return ColumnsBefore(self.positions, self.table.slice(start, max(stop - start, 0)))
         return self._with_positions(ColumnRows(self.table)[index])
 
-    def __iter__(self) -> Iterator[tuple[Any, ...]]:
+    def __iter__(self) -> Iterator[RowDiff]:
         return map(self._with_positions, ColumnRows(self.table))
 
-    def _with_positions(self, values: Row) -> tuple[Any, ...]:
+    def _with_positions(self, values: Row) -> RowDiff:
         return tuple(chain.from_iterable(zip(self.positions, values, strict=True)))
 
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 from aurora_mysql.redo.frames import HEAD, check_length, decode_frame_body
 
 #: Handles a frame's type and body. Returns None, or a coroutine that must finish before the next frame is handled.
-FrameHandler = Callable[[int, Any], Coroutine[Any, Any, None] | None]
+FrameHandler = Callable[[int, Any], Coroutine[object, None, None] | None]
 
 #: Reading pauses when this much is buffered.
 _READ_AHEAD_BYTES = 1 << 20
@@ -27,7 +27,7 @@ class FrameProtocol(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self._buffer = bytearray()
         self._handler: FrameHandler | None = None
-        self._pending: Coroutine[Any, Any, None] | None = None
+        self._pending: Coroutine[object, None, None] | None = None
         self._waiter: asyncio.Future[None] | None = None
         self._ended: Exception | None = None
         self._last_data_s = self._loop.time()

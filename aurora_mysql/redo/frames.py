@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import struct
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 import msgpack
 
@@ -35,7 +35,18 @@ MAX_REQUEST_BYTES = 64 << 10
 _packer = msgpack.Packer()
 
 
-def encode_frame(kind: int, body: Any) -> bytes:
+class Hello(TypedDict):
+    """The body of a reader's first frame. The keys are sent between processes and must not change."""
+
+    token: str
+    version: int
+    id: str
+    session_id: str
+    from_lsn: int
+    read_port: NotRequired[int]
+
+
+def encode_frame(kind: int, body: object) -> bytes:
     """Encode one frame."""
     packed: bytes = _packer.pack(body)
     return HEAD.pack(len(packed), kind) + packed

@@ -10,6 +10,7 @@ from operator import is_not
 from typing import Any
 
 from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
 from aurora_mysql.core._native import register_zero_dates
 
@@ -22,17 +23,19 @@ Row = tuple[Any, ...]
 #: The values of a table's key columns, as stored (not folded by collation).
 KeyValues = tuple[Any, ...]
 
+#: The old values of a row that differ from the new ones: (column position, old value, position, old value, ...).
+RowDiff = tuple[Any, ...]
+
 
 @dataclass(slots=True)
 class RowsBefore:
     """The before-images of a table change, which allow undoing it without lookups.
 
-    `upserts` has one entry per upsert: None for a new row, otherwise the old values that differ, as (column position,
-    old value, position, old value, ...). It is None altogether if all rows are new. `deletes` has the old row of each
-    deleted key, or None if there was none.
+    `upserts` has one entry per upsert: None for a new row, otherwise the old values that differ. It is None altogether
+    if all rows are new. `deletes` has the old row of each deleted key, or None if there was none.
     """
 
-    upserts: Sequence[tuple[Any, ...] | None] | None = None
+    upserts: Sequence[RowDiff | None] | None = None
     deletes: Sequence[Row | None] = ()
 
     def old_rows(self, rows: Sequence[Row]) -> Iterator[Row | None]:
@@ -50,9 +53,9 @@ class RowsBefore:
             yield tuple(old)
 
 
-def diff_rows(old: Row, new: Row) -> tuple[Any, ...]:
-    """Return the values of `old` that differ from `new`, in the format of :class:`RowsBefore`."""
-    diff: list[Any] = []
+def diff_rows(old: Row, new: Row) -> RowDiff:
+    """Return the values of `old` that differ from `new`."""
+    diff: list[StorageValue] = []
     # A new row is derived from the old one, so unchanged values are the same objects.
     for position in compress(count(), map(is_not, old, new)):
         before, after = old[position], new[position]

@@ -17,7 +17,6 @@ from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.direct_write import write_through
@@ -38,6 +37,7 @@ from aurora_mysql.redo.frames import (
     SYNCED,
     TABLES_LOCKED,
     WELCOME,
+    Hello,
     PreparedIndexes,
     encode_frame,
     read_frame,
@@ -105,7 +105,7 @@ class RedoStreamServer:
         *,
         epoch: int,
         vdl: int,
-        topology: Callable[[], Sequence[Sequence[Any]]],
+        topology: Callable[[], Sequence[Sequence[object]]],
         ring_bytes: int = 64 << 20,
         backlog_bytes: int = 32 << 20,
         frame_bytes: int = 1 << 20,
@@ -258,7 +258,7 @@ class RedoStreamServer:
         return {**{name: one.oldest_view_lsn for name, one in self.followers.items()}, **self.get_own_view()}
 
     async def _heartbeats(self) -> None:
-        rows: list[list[Any]] = []
+        rows: list[list[object]] = []
         for number in itertools.count():
             await asyncio.sleep(HEARTBEAT_S)
             if number % _TOPOLOGY_HEARTBEATS == 0:
@@ -332,7 +332,7 @@ class RedoStreamServer:
         else:
             write_through(follower.writer.transport, follower.descriptor, _SYNCED_FRAMES[bool(self.table_lockers)])
 
-    def _welcome(self, kind: int, hello: Any, writer: asyncio.StreamWriter) -> Follower | None:
+    def _welcome(self, kind: int, hello: Hello, writer: asyncio.StreamWriter) -> Follower | None:
         """Answer a HELLO. Return the new follower, or None if the connection is refused.
 
         Raises:

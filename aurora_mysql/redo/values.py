@@ -5,10 +5,10 @@ from __future__ import annotations
 import struct
 from datetime import date, datetime, timedelta
 from decimal import Decimal
-from typing import Any
 
 import msgpack
 
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import CorruptRecordError
 
@@ -25,41 +25,40 @@ _ZERO = struct.Struct(">HBBq")
 _ExtType = msgpack.ExtType
 
 
-def _extension(code: int, data: bytes) -> Any:
+def _extension(code: int, data: bytes) -> msgpack.ExtType:
     """Create an ExtType without its argument checks, which would dominate the encoding time."""
     return tuple.__new__(_ExtType, (code, data))
 
 
-def pack_value(value: Any) -> Any:
+def pack_value(value: object) -> msgpack.ExtType | bytes:
     """Encode a storage value; this is msgpack's `default` hook.
 
     Raises:
         TypeError: `value` is not a storage value, or is a datetime with a time zone.
     """
-    kind = type(value)
-    if kind is Decimal:
+    if type(value) is Decimal:
         return _extension(_DECIMAL, str(value).encode("ascii"))
-    if kind is datetime:
+    if type(value) is datetime:
         if value.tzinfo is not None:
             raise TypeError("stored datetimes have no time zone")
         delta = value - _EPOCH
         return _extension(_DATETIME, _I64.pack((delta.days * 86400 + delta.seconds) * 1_000_000 + delta.microseconds))
-    if kind is date:
+    if type(value) is date:
         return _extension(_DATE, _I32.pack(value.toordinal()))
-    if kind is timedelta:
+    if type(value) is timedelta:
         return _extension(_TIMEDELTA, _DELTA.pack(value.days, value.seconds, value.microseconds))
-    if kind is ZeroDate:
+    if type(value) is ZeroDate:
         clock = -1 if value.clock is None else value.clock
         return _extension(_ZERO_DATE, _ZERO.pack(value.year, value.month, value.day, clock))
     for base in (datetime, date, timedelta, Decimal):
         if isinstance(value, base):
-            raise TypeError(f"{kind.__name__} is a subclass of {base.__name__}: not a storage value")
+            raise TypeError(f"{type(value).__name__} is a subclass of {base.__name__}: not a storage value")
     if isinstance(value, (bytearray, memoryview)):
         return bytes(value)
-    raise TypeError(f"{kind.__name__} is not a storage value")
+    raise TypeError(f"{type(value).__name__} is not a storage value")
 
 
-def unpack_value(code: int, data: bytes) -> Any:
+def unpack_value(code: int, data: bytes) -> StorageValue:
     """Decode an extension; this is msgpack's `ext_hook`.
 
     Raises:

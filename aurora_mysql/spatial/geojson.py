@@ -19,6 +19,7 @@ from aurora_mysql.spatial.geometry import (
     make_point,
 )
 from aurora_mysql.spatial.reference_systems import MAX_SRID, WGS84_SRID
+from aurora_mysql.util.json_types import JsonObject, JsonValue
 
 _NAMES = {
     Kind.POINT: "Point",
@@ -42,16 +43,16 @@ def _round(value: float, decimals: int) -> float:
     return round(scaled, 0) / 10.0**decimals
 
 
-def write_geojson(geometry: Geometry, decimals: int, *, with_box: bool, crs_name: str = "") -> dict[str, Any]:
+def write_geojson(geometry: Geometry, decimals: int, *, with_box: bool, crs_name: str = "") -> JsonObject:
     """Return the GeoJSON object, with its members in the order of a MySQL JSON value."""
 
-    def to_coordinates(part: Geometry) -> list[Any]:
+    def to_coordinates(part: Geometry) -> JsonValue:
         if part.kind > Kind.LINESTRING:
             return [to_coordinates(member) for member in part.parts]
-        path: list[Any] = [[_round(x, decimals), _round(y, decimals)] for x, y in part.parts]
+        path: list[JsonValue] = [[_round(x, decimals), _round(y, decimals)] for x, y in part.parts]
         return path[0] if part.kind is Kind.POINT else path
 
-    document: dict[str, Any] = {}
+    document: JsonObject = {}
     if crs_name:
         document["crs"] = {"type": "name", "properties": {"name": crs_name}}
     if with_box and not geometry.is_empty:
@@ -68,7 +69,7 @@ def _invalid() -> SpatialError:
     return SpatialError(3072, FUNCTION_NAME)
 
 
-def _get_member(document: Any, name: str, json_type: type, *, nullable: bool = False) -> Any:
+def _get_member(document: object, name: str, json_type: type, *, nullable: bool = False) -> Any:
     if not isinstance(document, dict):
         raise _invalid()
     for key, value in document.items():
@@ -79,7 +80,7 @@ def _get_member(document: Any, name: str, json_type: type, *, nullable: bool = F
     raise SpatialError(3070, FUNCTION_NAME, name)
 
 
-def read_geojson_srid(document: Any) -> int:
+def read_geojson_srid(document: object) -> int:
     """Return the SRID that the document's `crs` member names, or 4326 if there is none."""
     if not isinstance(document, dict) or document.get("crs") is None:
         return WGS84_SRID
@@ -95,7 +96,7 @@ def read_geojson_srid(document: Any) -> int:
     return int(match[1])
 
 
-def read_geojson(document: Any, *, drops_dimensions: bool, depth: int = 0) -> Geometry | None:
+def read_geojson(document: object, *, drops_dimensions: bool, depth: int = 0) -> Geometry | None:
     """Return the geometry of a GeoJSON object, or None for a feature without one. Raises 3070 to 3073."""
     check_size(0, depth=depth)
     name = _get_member(document, "type", str)
@@ -112,7 +113,7 @@ def read_geojson(document: Any, *, drops_dimensions: bool, depth: int = 0) -> Ge
     return _read_coordinates(_KINDS[name], _get_member(document, "coordinates", list), drops_dimensions)
 
 
-def _read_coordinates(kind: Kind, items: Any, drops_dimensions: bool) -> Geometry:
+def _read_coordinates(kind: Kind, items: object, drops_dimensions: bool) -> Geometry:
     if kind is Kind.POINT:
         return make_point(*_read_position(items, drops_dimensions))
     if not isinstance(items, list) or len(items) < (2 if kind is Kind.LINESTRING else 1):
@@ -126,7 +127,7 @@ def _read_coordinates(kind: Kind, items: Any, drops_dimensions: bool) -> Geometr
     return Geometry(kind, parts)
 
 
-def _read_position(numbers: Any, drops_dimensions: bool) -> Position:
+def _read_position(numbers: object, drops_dimensions: bool) -> Position:
     if not isinstance(numbers, list) or len(numbers) < 2:
         raise _invalid()
     if len(numbers) > 2 and not drops_dimensions:

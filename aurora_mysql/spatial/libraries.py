@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import importlib
 from functools import cache
-from typing import Any
+from types import ModuleType
 
 
 @cache
-def load_shapely() -> Any:
+def load_shapely() -> ModuleType:
     return importlib.import_module("shapely")
 
 
 @cache
-def load_pyproj() -> Any:
+def load_pyproj() -> ModuleType:
     """Return pyproj with its downloads of grids turned off, whatever PROJ_NETWORK says."""
     pyproj = importlib.import_module("pyproj")
     pyproj.network.set_network_enabled(False)

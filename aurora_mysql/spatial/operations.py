@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import accumulate, repeat
-from typing import Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -26,6 +26,9 @@ from aurora_mysql.spatial.geometry import (
 from aurora_mysql.spatial.libraries import load_shapely
 from aurora_mysql.spatial.shape import Shape, call_geos, check_crossings, flatten, from_geos
 
+if TYPE_CHECKING:
+    from shapely.geometry.base import BaseGeometry
+
 #: Simplification takes quadratic time at worst, and a running function can't be killed.
 _MAX_VISITS_PER_POINT = 1000
 
@@ -38,7 +41,7 @@ def overlay(operation: str, first: Shape, second: Shape) -> Geometry:
     return _restore_geographic(result, (first, second), flat) if first.system.is_geographic else result
 
 
-def _join_lines(result: Any) -> Any:
+def _join_lines(result: BaseGeometry) -> BaseGeometry:
     """Join the pieces into which GEOS cuts a line wherever it meets the other operand."""
     shapely = load_shapely()
     if result.geom_type == "MultiLineString":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
@@ -14,6 +14,11 @@ from aurora_mysql.spatial.geometry import EMPTY, Box, Geometry, Kind, SpatialErr
 from aurora_mysql.spatial.libraries import load_shapely
 from aurora_mysql.spatial.reference_systems import PLANE, ReferenceSystem, get_system
 from aurora_mysql.spatial.wkb import read_srid, read_stored, read_wkb, write_wkb
+
+if TYPE_CHECKING:
+    from shapely.geometry.base import BaseGeometry
+
+_T = TypeVar("_T")
 
 #: The meridians at which the globe may be cut open, in order of preference.
 CUTS = (-180, 0, *range(-170, 180, 20))
@@ -44,7 +49,7 @@ class Shape:
         return sum(map(len, self.geometry.paths()))
 
     @cached_property
-    def geos(self) -> Any:
+    def geos(self) -> BaseGeometry:
         """The shapely geometry with the same coordinates."""
         return load_shapely().from_wkb(write_wkb(self.geometry))
 
@@ -91,7 +96,7 @@ def flatten(*shapes: Shape) -> Sequence[Shape]:
     raise geodesy.pole_error()
 
 
-def call_geos(operation: Callable[..., Any], *shapes: Shape, **options: Any) -> Any:
+def call_geos(operation: Callable[..., _T], *shapes: Shape, **options: object) -> _T:
     """Apply a shapely function to planar shapes. Raises 3037 if GEOS rejects them."""
     try:
         with np.errstate(all="ignore"):
@@ -115,7 +120,7 @@ def check_crossings(*shapes: Shape) -> None:
             raise SpatialError(1235, f"geometries with over {_MAX_EDGE_PAIRS} pairs of edges that may cross")
 
 
-def from_geos(result: Any) -> Geometry:
+def from_geos(result: BaseGeometry) -> Geometry:
     """Convert a shapely geometry. As in MySQL, outer rings run counterclockwise and a single member stands alone."""
     shapely = load_shapely()
     if result.is_empty:

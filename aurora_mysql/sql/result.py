@@ -5,10 +5,15 @@ from __future__ import annotations
 import struct
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, NON_UTF8_CODECS, can_hold
 from aurora_mysql.core._native import PacketEncoder
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from aurora_mysql.engine.transaction.transaction import Transaction
 
 Value = Any
 #: Protocol types of columns whose values may be very long: TEXT and BLOB, JSON, GEOMETRY.
@@ -110,7 +115,7 @@ class EncodedRows:
 Batch = EncodedRows | Sequence[Sequence[Value]]
 
 
-def make_batch_encoder(columns: Sequence[ResultColumn], *, is_binary: bool) -> Callable[[Any], EncodedRows]:
+def make_batch_encoder(columns: Sequence[ResultColumn], *, is_binary: bool) -> Callable[[pa.RecordBatch], EncodedRows]:
     """Return a function that encodes an Arrow batch from DuckDB."""
     encoder = PacketEncoder([column.value_format for column in columns])
     return lambda batch: EncodedRows(*encoder.encode_batch(batch, is_binary))
@@ -148,7 +153,7 @@ class EncodedResult:
     rows: EncodedRows | AsyncIterator[Batch]
     warnings: int = 0
     #: Plans the statement again and runs it in the given transaction, for a stream whose plan can't finish.
-    rerun: Callable[[Any], Awaitable[Result]] | None = None
+    rerun: Callable[[Transaction], Awaitable[Result]] | None = None
 
 
 @dataclass(slots=True)

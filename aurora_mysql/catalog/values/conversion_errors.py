@@ -5,16 +5,16 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.errors import MySQLError, mysql_error
 
 #: (level, errno, message)
 Warn = Callable[[str, int, str], None]
 #: (value, row number from 1, warn) -> storage value
-Converter = Callable[[Any, int, Warn], Any]
+Converter = Callable[[object, int, Warn], StorageValue]
 #: Long hex literals are decoded in slices of this many digits, so that other threads can take the GIL.
 _SLICE_DIGITS = 1 << 20
 
@@ -62,10 +62,10 @@ class ConversionReporter:
             raise mysql_error(1406, self.column, row)
         self.truncated(row, warn)
 
-    def incorrect(self, kind: str, value: Any, row: int, warn: Warn) -> None:
+    def incorrect(self, kind: str, value: object, row: int, warn: Warn) -> None:
         self.report(mysql_error(1366, kind, format_for_error(value), self.column, row), warn)
 
-    def incorrect_temporal(self, kind: str, value: Any, row: int) -> MySQLError:
+    def incorrect_temporal(self, kind: str, value: object, row: int) -> MySQLError:
         text = f"Incorrect {kind} value: '{format_for_error(value)}' for column '{self.column}' at row {row}"
         return MySQLError(1292, "22007", text)
 
@@ -83,5 +83,5 @@ def clamp_number(number: int | float | Decimal) -> int | float | Decimal:
     return _CLAMP_LIMIT if number > _CLAMP_LIMIT else -_CLAMP_LIMIT if number < -_CLAMP_LIMIT else number
 
 
-def format_for_error(value: Any) -> str:
+def format_for_error(value: object) -> str:
     return to_text(value)[:128]

@@ -16,7 +16,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from decimal import ROUND_HALF_UP, Context, Decimal, InvalidOperation
-from typing import Any
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES, INTEGER_BITS
@@ -52,6 +51,7 @@ from aurora_mysql.catalog.values.temporal_parser import (
     truncate_fraction,
 )
 from aurora_mysql.catalog.values.text_format import format_double, render_key, to_text
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
 from aurora_mysql.errors import mysql_error, unsupported
 
@@ -125,7 +125,7 @@ def converter(
     return factory(column, strict)
 
 
-def _to_number(value: Any, kind: str, reporter: ConversionReporter, row: int, warn: Warn) -> Decimal | float | int:
+def _to_number(value: object, kind: str, reporter: ConversionReporter, row: int, warn: Warn) -> Decimal | float | int:
     """Convert `value` to a number, reporting non-numeric strings as MySQL does."""
     if isinstance(value, bool):
         return int(value)
@@ -160,7 +160,7 @@ def _to_number(value: Any, kind: str, reporter: ConversionReporter, row: int, wa
     return Decimal(_HUGE_EXPONENT.sub(r"e\g<1>999999999", match.group(1)))
 
 
-def _round_seconds(value: Any) -> Any:
+def _round_seconds(value: object) -> object:
     """Round a time or a datetime before it becomes an integer, so that it doesn't end in 60 seconds."""
     if isinstance(value, dt.datetime):
         with suppress(TemporalError):  # the last second of the year 9999 is rounded down
@@ -177,7 +177,7 @@ def _integer_converter(column: Column, strict: bool, dates: DateRules) -> Conver
     low, high = INTEGER_RANGES[column.type.name, column.type.unsigned]
     reporter = ConversionReporter(column, strict)
 
-    def slow(value: Any, row: int, warn: Warn) -> int:
+    def slow(value: object, row: int, warn: Warn) -> int:
         if low == 0 and isinstance(value, Decimal) and value < 0:
             # MySQL checks the sign of a decimal before rounding, but that of a double or a string afterwards.
             reporter.out_of_range(row, warn)
@@ -190,7 +190,7 @@ def _integer_converter(column: Column, strict: bool, dates: DateRules) -> Conver
         reporter.out_of_range(row, warn)
         return low if number < low else high
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if type(value) is int and low <= value <= high:
             return value
         if type(value) is str and len(value) < _INT64_DIGITS and value.isascii() and value.isdigit():
@@ -212,15 +212,16 @@ def _decimal_converter(column: Column, strict: bool) -> Converter:
     lowest = Decimal(0).quantize(quantum) if unsigned else limit.copy_negate()
     reporter = ConversionReporter(column, strict)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
-        kind = type(value)
-        if kind is not int and kind is not Decimal:
-            value = _to_number(value, "decimal", reporter, row, warn)
-            if isinstance(value, float):
-                value = Decimal(repr(value))
-        number = value if type(value) is Decimal else Decimal(value)
+        if type(value) is Decimal:
+            number = value
+        elif type(value) is int:
+            number = Decimal(value)
+        else:
+            parsed = _to_number(value, "decimal", reporter, row, warn)
+            number = Decimal(repr(parsed) if isinstance(parsed, float) else parsed)
         if not number.is_finite() or number.adjusted() > 100 or (unsigned and number < 0):
             reporter.out_of_range(row, warn)
             return lowest if number < 0 else limit
@@ -232,7 +233,7 @@ def _decimal_converter(column: Column, strict: bool) -> Converter:
         if not lowest <= result <= limit:
             reporter.out_of_range(row, warn)
             return lowest if result < lowest else limit
-        if result != number and kind is not float:
+        if result != number and type(value) is not float:
             reporter.note(row, warn)
         return result if result else abs(result)
 
@@ -260,14 +261,15 @@ def float_converter(
     reporter = ConversionReporter(column, strict)
     unsigned = column.type.unsigned
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         if type(value) is not float:
+            number = _to_number(value, "double", reporter, row, warn)
             try:
-                value = float(_to_number(value, "double", reporter, row, warn))
+                value = float(number)
             except OverflowError:
-                value = math.inf if value > 0 else -math.inf
+                value = math.inf if number > 0 else -math.inf
         elif math.isinf(value):  # DuckDB computes on after an overflow
             raise mysql_error(1690, "DOUBLE", "expression")
         if math.isnan(value):
@@ -291,7 +293,7 @@ def _bit_converter(column: Column, strict: bool) -> Converter:
     top = (1 << width) - 1
     reporter = ConversionReporter(column, strict)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         if isinstance(value, str):
@@ -315,7 +317,7 @@ def year_converter(column: Column, strict: bool, get_year: Callable[[dt.timedelt
     """Return the converter for YEAR, where `get_year` converts a TIME. With None, times and fractions are cut off."""
     reporter = ConversionReporter(column, strict)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         text = isinstance(value, str | bytes)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import Converter, Warn
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.spatial.geometry import Kind, SpatialError
 from aurora_mysql.spatial.wkb import check_stored, read_srid
@@ -18,7 +17,7 @@ def geometry_converter(column: Column, strict: bool) -> Converter:
     """
     declared_kind, srid = Kind[column.type.name.upper()], column.type.srid
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         if isinstance(value, str):

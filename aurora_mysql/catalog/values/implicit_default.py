@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.type_names import BINARY_TYPES, GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import converter
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
 
 _TEXTUAL = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", "set"}
 _ZERO_DATES = {"date": "0000-00-00", "datetime": "0000-00-00 00:00:00", "timestamp": "0000-00-00 00:00:00"}
 
 
-def implicit_default(column: Column) -> Any:
+def implicit_default(column: Column) -> StorageValue:
     """Return zero, '' or the first ENUM member, as a storage value."""
     kind = column.type.name
     if kind == "enum":
@@ -29,6 +28,6 @@ def implicit_default(column: Column) -> Any:
     return converter(column, strict=True, dates=ANY_DATE)(_ZERO_DATES.get(kind, 0), 1, lambda *_: None)
 
 
-def replace_null(column: Column) -> Any:
+def replace_null(column: Column) -> StorageValue:
     """Return the storage value that replaces NULL in a NOT NULL column. For an ENUM it is '', not the first member."""
     return "" if column.type.name == "enum" else implicit_default(column)

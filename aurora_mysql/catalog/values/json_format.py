@@ -6,11 +6,12 @@ import json
 import math
 import re
 from decimal import Decimal
-from typing import Any
+from typing import NoReturn
 
 from aurora_mysql.catalog.values.json_incremental import load_json
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag, TaggedString, parse_tagged, strip_tags
 from aurora_mysql.catalog.values.text_format import format_double, to_text
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error
 
 _ESCAPED = re.compile(r'["\\\x00-\x1f]')
@@ -57,7 +58,7 @@ class JsonError(ValueError):
         self.position = position
 
 
-def _refuse_constant(name: str) -> Any:
+def _refuse_constant(name: str) -> NoReturn:
     raise JsonError("Invalid value.", 0)
 
 
@@ -71,7 +72,7 @@ def _parse_finite_float(token: str) -> float:
 _DECODER = json.JSONDecoder(parse_constant=_refuse_constant, parse_float=_parse_finite_float)
 
 
-def parse_json(text: str) -> Any:
+def parse_json(text: str) -> JsonNode:
     """Parse a JSON document into Python values.
 
     Raises:
@@ -110,7 +111,7 @@ def parse_json(text: str) -> Any:
         raise JsonError(_TOO_BIG_MESSAGE, 0) from error
 
 
-def _is_too_deep(value: Any) -> bool:
+def _is_too_deep(value: JsonNode) -> bool:
     level = [value]
     for _ in range(MAX_JSON_DEPTH):
         level = [
@@ -142,7 +143,7 @@ def normalise_json(text: str) -> str:
     return dump_json(parse_json(text))
 
 
-def dump_for_storage(value: Any) -> str:
+def dump_for_storage(value: JsonNode) -> str:
     """Print a document for a JSON column. Raises 3151 if a key is too long to be stored, and as `dump_json` does."""
     document = dump_json(value)
     if len(document) > _MAX_KEY_BYTES // 4 and _has_long_key(value):
@@ -150,7 +151,7 @@ def dump_for_storage(value: Any) -> str:
     return document
 
 
-def _has_long_key(value: Any) -> bool:
+def _has_long_key(value: JsonNode) -> bool:
     pending = [value]
     while pending:
         item = pending.pop()
@@ -184,7 +185,7 @@ class ParsedJson:
         return self._result
 
 
-def dump_json(value: Any) -> str:
+def dump_json(value: object) -> str:
     """Print Python values as MySQL prints JSON, with type tags.
 
     Raises:

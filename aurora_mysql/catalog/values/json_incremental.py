@@ -7,6 +7,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+from aurora_mysql.catalog.values.value_types import JsonNode
+
 #: Documents up to this length parse in a few milliseconds, and take a single call.
 _INCREMENTAL_THRESHOLD = 200_000
 #: Levels of objects that are walked in Python. So is the first array, whose items are usually short.
@@ -15,18 +17,22 @@ _LEVELS = 2
 _NUMBERS = re.compile(r"(?:[-+.\deE]{1,40}, ?){8,10000}")
 _SPACE = re.compile(r"[ \t\n\r]*")
 
+#: Returns the value at an offset and its end. The character at the offset decides the type of the value.
+_Scanner = Callable[[str, int], tuple[Any, int]]
 
-def load_json(text: str, decoder: json.JSONDecoder) -> Any:
+
+def load_json(text: str, decoder: json.JSONDecoder) -> JsonNode:
     """Return ``decoder.decode(text)``. Raises ValueError, RecursionError and any error of the decoder's hooks."""
     if len(text) > _INCREMENTAL_THRESHOLD:
-        scan: Any = decoder.scan_once  # type: ignore[attr-defined]
+        scan: _Scanner = decoder.scan_once  # type: ignore[attr-defined]
         try:
             value, end = _parse_value(scan, text, _skip_space(text, 0), _LEVELS)
             if _skip_space(text, end) == len(text):
                 return value
         except (StopIteration, IndexError, json.JSONDecodeError):
             pass  # decode() below reports the error
-    return decoder.decode(text)
+    document: JsonNode = decoder.decode(text)
+    return document
 
 
 def _skip_space(text: str, at: int) -> int:
@@ -34,12 +40,12 @@ def _skip_space(text: str, at: int) -> int:
     return at if match is None else match.end()
 
 
-def _parse_value(scan: Callable[[str, int], tuple[Any, int]], text: str, at: int, levels: int) -> tuple[Any, int]:
+def _parse_value(scan: _Scanner, text: str, at: int, levels: int) -> tuple[JsonNode, int]:
     """Return the value that starts at `at`, and its end. Raises StopIteration, IndexError or JSONDecodeError."""
     begin = text[at]
     if not levels or begin not in "[{":
         return scan(text, at)
-    is_object, items, members = begin == "{", list[Any](), dict[str, Any]()
+    is_object, items, members = begin == "{", list[JsonNode](), dict[str, JsonNode]()
     close = "}" if is_object else "]"
     at = _skip_space(text, at + 1)
     if text[at] == close:

@@ -14,6 +14,8 @@ import re
 from decimal import Decimal
 from typing import Any
 
+from aurora_mysql.catalog.values.value_types import JsonNode
+
 TAG_UNIT = "\r\t\r"
 
 
@@ -64,9 +66,10 @@ def find_string_tag(token: str) -> JsonTag | None:
     return next((tag for tag, form in _FORMS.items() if form.fullmatch(token)), None)
 
 
-def parse_tagged(document: str) -> Any:
+def parse_tagged(document: str) -> JsonNode:
     """Parse a document that is known to be valid. Tagged values become Decimal and :class:`TaggedString` objects."""
-    return _DECODER.decode(_TAGGED.sub(_to_object, document))
+    value: JsonNode = _DECODER.decode(_TAGGED.sub(_to_object, document))
+    return value
 
 
 def _to_object(match: re.Match[str]) -> str:
@@ -78,7 +81,7 @@ def _to_object(match: re.Match[str]) -> str:
     return f'{{"{_KEY}": [{number}, {text}]}}'
 
 
-def _from_object(members: dict[str, Any]) -> Any:
+def _from_object(members: dict[str, Any]) -> JsonNode:
     if _KEY not in members:
         return members
     number, text = members[_KEY]

@@ -25,6 +25,7 @@ from aurora_mysql.catalog.values.conversion_errors import Converter, Warn
 from aurora_mysql.catalog.values.converters import converter, float_converter, year_converter
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES, json_converter
 from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import REAL_DATE
 
 #: The types for which a string is parsed as a number, a date or a time.
@@ -44,13 +45,13 @@ def logged_converter(column: Column, **options: Any) -> Converter:
     if kind.name == "char":
         to_string = converter(replace(column, type=replace(kind, name="longtext")), **options)
         length = 1 if kind.length is None else kind.length
-        return lambda value, row, warn: to_string(value, row, warn).rstrip(" ")[:length]
+        return lambda value, row, warn: to_text(to_string(value, row, warn)).rstrip(" ")[:length]
     if _is_latin1_text(kind):
         unlimited, size = (
             converter(replace(column, type=replace(kind, name="longtext")), **options),
             TEXT_BYTES[kind.name],
         )
-        return lambda value, row, warn: unlimited(value, row, warn).encode()[:size].decode(errors="ignore")
+        return lambda value, row, warn: to_text(unlimited(value, row, warn)).encode()[:size].decode(errors="ignore")
     if kind.name in ("varchar", "binary", "varbinary", "set"):
         store, read_double = converter(column, **options), Decimal if kind.name == "set" else to_text
         return lambda value, row, warn: store(read_double(value) if isinstance(value, float) else value, row, warn)
@@ -66,7 +67,7 @@ def logged_converter(column: Column, **options: Any) -> Converter:
         options["dates"] = replace(options.get("dates", REAL_DATE), is_logged=True)
         convert = converter(column, **options)
 
-    def parse(value: Any, row: int, warn: Warn) -> Any:
+    def parse(value: object, row: int, warn: Warn) -> StorageValue:
         if isinstance(value, str | bytes):
             value = _UNUSUAL.sub(_to_ascii, to_text(value))
             if kind.name == "time" and _BARE_FRACTION.match(value):
@@ -78,7 +79,7 @@ def logged_converter(column: Column, **options: Any) -> Converter:
         elif kind.name == "time" and isinstance(value, int | float | Decimal):
             value = format(Decimal(str(value)), "f")
         stored = convert(value, row, warn)
-        return ctypes.c_float(stored).value if is_sized_float else stored
+        return ctypes.c_float(stored).value if is_sized_float and isinstance(stored, float) else stored
 
     return parse
 

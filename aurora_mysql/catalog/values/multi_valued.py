@@ -9,16 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from decimal import Decimal, InvalidOperation
-from typing import Any
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column, ColumnType
+from aurora_mysql.catalog.values.conversion_errors import Converter, Warn
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-
-_Warn = Callable[[str, int, str], None]
-_Converter = Callable[[Any, int, _Warn], Any]
 
 #: The column type that converts the elements of each type of CAST.
 ELEMENT_TYPES = {
@@ -51,17 +49,17 @@ def element_type_text(array: ColumnType) -> str:
     return f"{array.values[0]}({sizes})" if sizes else array.values[0]
 
 
-def describe_element_type(array: ColumnType) -> Any:
+def describe_element_type(array: ColumnType) -> str | dict[str, int]:
     """Return the `ElementType` of `core/native/src/inverted/elements.rs`."""
     kind = array.values[0]
     return {kind: array.length or 1} if kind == "char" else kind if kind in ("signed", "unsigned") else "other"
 
 
-def multi_valued_search_converter(column: Column, convert_element: _Converter) -> Callable[[str], str]:
+def multi_valued_search_converter(column: Column, convert_element: Converter) -> Callable[[str], str]:
     """Return a function that lists those elements of a document that `column` could store. It raises JsonError."""
     to_element = _make_element_converter(column, convert_element)
 
-    def list_storable(item: Any) -> list[int | str]:
+    def list_storable(item: JsonNode) -> list[int | str]:
         try:
             return [to_element(item, 1, lambda *_: None)]
         except MySQLError:
@@ -78,10 +76,10 @@ def _get_index_name(column: Column) -> str:
     return column.name.removeprefix(FUNCTIONAL_PREFIX).rsplit("!", 2)[0]
 
 
-def _make_element_converter(column: Column, convert_element: _Converter) -> Callable[[Any, int, _Warn], int | str]:
+def _make_element_converter(column: Column, convert_element: Converter) -> Callable[[JsonNode, int, Warn], int | str]:
     index, kind = _get_index_name(column), column.type.values[0]
 
-    def to_element(item: Any, row: int, warn: _Warn) -> int | str:
+    def to_element(item: JsonNode, row: int, warn: Warn) -> int | str:
         if isinstance(item, dict | list):
             raise mysql_error(3908, index)
         if item is None:
@@ -102,14 +100,14 @@ def _make_element_converter(column: Column, convert_element: _Converter) -> Call
     return to_element
 
 
-def multi_valued_converter(column: Column, convert_element: _Converter) -> _Converter:
+def multi_valued_converter(column: Column, convert_element: Converter) -> Converter:
     """Return the converter for a document. `convert_element` is the strict converter of :func:`element_column`.
 
     The converter raises 3141, 3751, 3752, 3903, 3904, 3907, 3908 or 1235, also without strict mode.
     """
     to_element = _make_element_converter(column, convert_element)
 
-    def convert(value: Any, row: int, warn: _Warn) -> str | None:
+    def convert(value: object, row: int, warn: Warn) -> str | None:
         if value is None:
             return None
         try:
@@ -124,7 +122,7 @@ def multi_valued_converter(column: Column, convert_element: _Converter) -> _Conv
     return convert
 
 
-def _to_number(item: Any, index: str) -> Decimal:
+def _to_number(item: JsonNode, index: str) -> Decimal:
     try:
         number = Decimal(int(item) if isinstance(item, bool) else str(item))
     except InvalidOperation:

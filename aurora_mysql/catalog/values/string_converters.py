@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, CHARSETS, NON_UTF8_CODECS
 from aurora_mysql.catalog.collations.keys import collation_key, to_version_2
@@ -13,6 +12,7 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Converter, Warn, clamp_number
 from aurora_mysql.catalog.values.json_format import JsonError, ParsedJson, dump_for_storage, dump_json, parse_json
 from aurora_mysql.catalog.values.text_format import format_fitted, to_text
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.errors import MySQLError, mysql_error
 
 #: Maximum size in bytes of the types that have no declared length.
@@ -51,7 +51,7 @@ def _make_charset_check(column: Column) -> Callable[[str], str | None] | None:
     return check
 
 
-def to_column_string(value: Any, codec: str, reporter: ConversionReporter, row: int, warn: Warn) -> str:
+def to_column_string(value: object, codec: str, reporter: ConversionReporter, row: int, warn: Warn) -> str:
     """Convert `value` to a string, decoding bytes with `codec`."""
     if isinstance(value, bytes | bytearray | memoryview):
         raw = bytes(value)
@@ -95,7 +95,7 @@ def text_converter(column: Column, strict: bool) -> Converter:
     ascii_is_fine = check is not None
     codec = _get_codec(column)
 
-    def slow(value: Any, row: int, warn: Warn) -> str:
+    def slow(value: object, row: int, warn: Warn) -> str:
         if type(value) is float and characters is not None:
             value = _fit_double(value, characters, reporter, row, warn)
         text = value if type(value) is str else to_column_string(value, codec, reporter, row, warn)
@@ -124,14 +124,14 @@ def text_converter(column: Column, strict: bool) -> Converter:
 
     if is_char:
 
-        def convert_char(value: Any, row: int, warn: Warn) -> Any:
+        def convert_char(value: object, row: int, warn: Warn) -> StorageValue:
             if type(value) is str and len(value) <= fits and check is None and value[-1:] != " ":
                 return value
             return None if value is None else slow(value, row, warn)
 
         return convert_char
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if type(value) is str and len(value) <= fits and (check is None or value.isascii()):
             return value
         return None if value is None else slow(value, row, warn)
@@ -146,10 +146,10 @@ def bytes_converter(column: Column, strict: bool) -> Converter:
     assert max_length is not None, "VARBINARY has a length"
     reporter = ConversionReporter(column, strict)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
-        if value.__class__ is not bytes:
+        if type(value) is not bytes:
             if type(value) is float:
                 value = _fit_double(value, max_length, reporter, row, warn)
             value = (
@@ -188,7 +188,7 @@ def enum_converter(column: Column, strict: bool) -> Converter:
         reporter.truncated(row, warn)
         return ""
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         if type(value) is str:
@@ -218,7 +218,7 @@ def set_converter(column: Column, strict: bool) -> Converter:
     def format_mask(mask: int) -> str:
         return ",".join(v for i, v in enumerate(values) if mask >> i & 1)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         full_mask = (1 << len(values)) - 1
@@ -254,7 +254,7 @@ def json_converter(column: Column, table: str, *, limits_keys: bool = True) -> C
     qualified_name = f"{table}.{column.name}" if table else column.name
     dump = dump_for_storage if limits_keys else dump_json
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         try:

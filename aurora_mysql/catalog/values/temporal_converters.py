@@ -10,7 +10,6 @@ import datetime as dt
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Converter, Warn
@@ -34,6 +33,7 @@ from aurora_mysql.catalog.values.temporal_parser import (
     truncate_fraction,
 )
 from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, REAL_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, ZeroDate
 
 _MIN_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1)
@@ -43,7 +43,7 @@ _MAX_TIMESTAMP = dt.datetime(2038, 1, 19, 3, 14, 7, 999999)
 
 
 def _to_datetime(
-    value: Any, dates: DateRules, zone: dt.tzinfo | None, row: int, warn: Warn
+    value: object, dates: DateRules, zone: dt.tzinfo | None, row: int, warn: Warn
 ) -> tuple[DatetimeValue, bool]:
     """Return `value` as a datetime, and False if trailing text was ignored. A TIME gets today's date in `zone`."""
     temporal = as_datetime(value)
@@ -62,7 +62,7 @@ def _to_datetime(
 
 
 def _handle_invalid_date(
-    reporter: ConversionReporter, kind: str, value: Any, row: int, warn: Warn, *, out_of_range: bool
+    reporter: ConversionReporter, kind: str, value: object, row: int, warn: Warn, *, out_of_range: bool
 ) -> ZeroDate:
     """Handle an invalid or disallowed date: raise 1292 in strict mode, else warn and return the zero date."""
     if reporter.strict:
@@ -86,7 +86,7 @@ def date_converter(
     """Return the converter for DATE. A string with an offset is converted to `offset_zone`; None drops it."""
     reporter = ConversionReporter(column, strict)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None or type(value) is dt.date:
             return value
         try:
@@ -134,12 +134,13 @@ def _make_datetime_converter(
                 warn("Warning", 1299, f"Invalid TIMESTAMP value in column '{column.name}' at row {row}")
         return parsed.astimezone(dt.UTC).replace(tzinfo=None)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         try:
-            is_parsed = type(value) is dt.datetime
-            parsed, complete = (value, True) if is_parsed else _to_datetime(value, dates, zone, row, warn)
+            parsed, complete = (
+                (value, True) if type(value) is dt.datetime else _to_datetime(value, dates, zone, row, warn)
+            )
             if isinstance(parsed, ZeroDate):
                 if is_timestamp and parsed.clock:
                     raise TemporalError()
@@ -170,7 +171,7 @@ def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) 
     scale = column.type.scale or 0
     reporter = ConversionReporter(column, strict)
 
-    def report(value: Any, row: int, warn: Warn, *, out_of_range: bool = False) -> None:
+    def report(value: object, row: int, warn: Warn, *, out_of_range: bool = False) -> None:
         if strict:
             raise reporter.incorrect_temporal("time", value, row)
         if out_of_range:
@@ -178,7 +179,7 @@ def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) 
         else:
             reporter.truncated(row, warn)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if value is None:
             return None
         complete, dated = True, False
@@ -215,7 +216,7 @@ def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) 
 def truncating_converter(convert_exactly: Converter, scale: int) -> Converter:
     """Return a converter that keeps `scale` digits of a second without rounding. `convert_exactly` keeps six."""
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: object, row: int, warn: Warn) -> StorageValue:
         if isinstance(value, str):
             value = BEYOND_MICROSECONDS.sub("", value, 1)
         elif isinstance(value, Decimal | float):

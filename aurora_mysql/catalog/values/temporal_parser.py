@@ -7,7 +7,6 @@ import datetime as dt
 import re
 import string
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
 
@@ -304,7 +303,7 @@ def time_of_day(value: DatetimeValue) -> dt.timedelta:
     return dt.timedelta(hours=value.hour, minutes=value.minute, seconds=value.second, microseconds=value.microsecond)
 
 
-def as_datetime(value: Any) -> DatetimeValue | None:
+def as_datetime(value: object) -> DatetimeValue | None:
     """Return a date or datetime object as a datetime, and None for any other value."""
     if isinstance(value, dt.datetime):
         return value

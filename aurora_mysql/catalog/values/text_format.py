@@ -6,7 +6,6 @@ import datetime as dt
 import math
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any
 
 
 def format_double(value: float) -> str:
@@ -86,11 +85,11 @@ def _fraction(micros: int, scale: int | None) -> str:
     return "." + f"{micros:06d}"[:scale] if scale else ""
 
 
-def to_text(value: Any) -> str:
+def to_text(value: object) -> str:
     """Convert a non-NULL value to a string as MySQL does. Bytes are decoded as UTF-8, or else as latin1."""
+    if type(value) is str:
+        return value
     kind = type(value)
-    if kind is str:
-        return value  # type: ignore[no-any-return]
     if kind is bool:
         return "1" if value else "0"
     if kind is int:
@@ -117,7 +116,7 @@ def to_text(value: Any) -> str:
     return str(value)
 
 
-def render_key(values: Sequence[Any]) -> str:
+def render_key(values: Sequence[object]) -> str:
     """Format a key for error 1062: its values joined by '-', at most 64 characters."""
     parts = []
     for value in values:

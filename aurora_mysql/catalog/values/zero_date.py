@@ -12,7 +12,6 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import total_ordering
-from typing import Any
 
 from aurora_mysql.errors import CorruptRecordError
 
@@ -86,7 +85,7 @@ class ZeroDate:
     def __eq__(self, other: object) -> bool:
         return isinstance(other, ZeroDate) and self._order() == other._order()
 
-    def __lt__(self, other: Any) -> bool:
+    def __lt__(self, other: object) -> bool:
         if isinstance(other, ZeroDate):
             return self._order() < other._order()
         if isinstance(other, dt.datetime):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 
 
@@ -50,7 +51,7 @@ class BinaryLog(Protocol):
         """Delete the files before `to_file` (1373 if it is unknown), or those closed before a time."""
         ...
 
-    def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[tuple[Any, ...]], None]:
+    def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row], None]:
         """Yield the rows of SHOW BINLOG EVENTS in batches. An empty `file` means the oldest."""
         ...
 

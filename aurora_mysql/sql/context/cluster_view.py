@@ -57,7 +57,7 @@ class ClusterView(Protocol):
         """Return the instances with their regions, the writer first. Empty in a single-region cluster."""
         ...
 
-    def status_counters(self) -> Mapping[str, Any]:
+    def status_counters(self) -> Mapping[str, object]:
         """Return the cluster's variables for SHOW GLOBAL STATUS.
 
         A reader reports its lag in ms as Aurora_replica_lag_{samples,p50,p99,max}. The writer reports

@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.catalog.account_controls import DAY_S, UNBOUNDED, has_password_expired, read_controls
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_collation
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.result import Value
 
 _HOUR_S = 3600
 
@@ -27,7 +27,7 @@ class _Count:
 class LoginControls:
     """Counts logins and failed logins, only for existing accounts that have a limit on them."""
 
-    def __init__(self, get_global: Callable[[str], Any], clock: Callable[[], float] = time.time) -> None:
+    def __init__(self, get_global: Callable[[str], Value], clock: Callable[[], float] = time.time) -> None:
         self._get_global, self.clock = get_global, clock
         self._failures: dict[tuple[str, str], _Count] = {}
         self._logins: dict[tuple[str, str], _Count] = {}

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ForeignKey, Table
+from aurora_mysql.redo.record import KeyValues
 
 
 class PostponedKey(NamedTuple):
@@ -12,5 +13,5 @@ class PostponedKey(NamedTuple):
 
     child: Table
     key: ForeignKey
-    values: tuple[Any, ...]
+    values: KeyValues
     is_orphan: bool

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from aurora_mysql.engine.transaction.queries import EncodedStream
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.result import EncodedRows, ResultColumn
+from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
 
 #: Parameter types that can be serialized unchanged.
 _SERIALIZABLE_TYPES = (int, str, float, bytes, type(None))
@@ -37,7 +37,7 @@ class ReadRequest:
     lsn: int
     version: int
     sql: str
-    params: Sequence[Any]
+    params: Sequence[Value]
     tokens: Sequence[int]
     tables: Sequence[int]
     columns: Sequence[ResultColumn]

@@ -6,13 +6,14 @@ import asyncio
 import datetime as dt
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.engine.transaction.cardinality import Cardinalities
 from aurora_mysql.load_history.summary import Histories
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.process_list import ProcessList
@@ -83,7 +84,7 @@ class StatusCounters(dict[str, int]):
         return 0
 
 
-Rows = Callable[["SessionContext", "InstanceServices"], list[tuple[Any, ...]]]
+Rows = Callable[["SessionContext", "InstanceServices"], list[Row]]
 
 
 @dataclass(frozen=True)
@@ -118,15 +119,13 @@ class SystemTable:
 
     columns: list[tuple[str, ColumnType]]
     rows: Rows
-    filtered_rows: Callable[[SessionContext, InstanceServices, ObjectFilter], list[tuple[Any, ...]]] | None = None
+    filtered_rows: Callable[[SessionContext, InstanceServices, ObjectFilter], list[Row]] | None = None
     #: By lower-case name, the columns with cached values, and what must run before a query that may read them.
     refreshes: Mapping[str, Refresh] = field(default_factory=dict)
     #: Replaces `rows` for a table whose rows come from a disk.
     load: Callable[[SessionContext, InstanceServices], Awaitable[Sequence[Sequence[Value]]]] | None = None
 
-    def scan(
-        self, ctx: SessionContext, services: InstanceServices, object_filter: ObjectFilter
-    ) -> list[tuple[Any, ...]]:
+    def scan(self, ctx: SessionContext, services: InstanceServices, object_filter: ObjectFilter) -> list[Row]:
         """Return all rows that match the filter, and possibly others."""
         return (
             self.rows(ctx, services) if self.filtered_rows is None else self.filtered_rows(ctx, services, object_filter)

@@ -14,6 +14,7 @@ from functools import lru_cache
 from typing import Any
 from weakref import WeakValueDictionary
 
+from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
@@ -66,12 +67,12 @@ class SessionSettings:
     tzinfo: dt.tzinfo
 
     @staticmethod
-    def from_variables(variables: Mapping[str, Any]) -> SessionSettings:
+    def from_variables(variables: Mapping[str, VariableValue]) -> SessionSettings:
         """Return the settings for a session's variables. A missing variable has its built-in default."""
         return _intern(tuple(map(variables.get, SETTING_NAMES, _DEFAULTS)))
 
 
-_instances: WeakValueDictionary[tuple[Any, ...], SessionSettings] = WeakValueDictionary()
+_instances: WeakValueDictionary[tuple[object, ...], SessionSettings] = WeakValueDictionary()
 
 
 # The cache keeps recent instances alive, so that a session that alternates between two values doesn't rebuild them.

@@ -6,7 +6,7 @@ import datetime as dt
 import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
@@ -62,7 +62,7 @@ def warn_conversion(ctx: SessionContext, message: str) -> None:
 
 def statement_time(ctx: SessionContext) -> dt.datetime:
     """Return the statement's start time in UTC, or the time fixed by SET timestamp."""
-    fixed: Any = ctx.variables.get("timestamp")
+    fixed = ctx.variables.get("timestamp")
     if fixed:
         return dt.datetime.fromtimestamp(float(fixed), dt.UTC)
     return ctx.statement_time or dt.datetime.now(dt.UTC)

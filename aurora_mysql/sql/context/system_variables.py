@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
+from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.cluster_view import ClusterView
@@ -50,13 +51,13 @@ class SystemVariables:
         cluster: ClusterView,
         engine: Engine,
         settings: Mapping[str, Any] | None = None,
-        initial: Mapping[str, Any] | None = None,
+        initial: Mapping[str, VariableValue] | None = None,
     ) -> None:
         settings = settings or {}
         self._engine = engine
         #: Incremented on every change of a global value.
         self.version = 0
-        self._globals: dict[str, Any] = {name: variable.default for name, variable in VARIABLES.items()}
+        self._globals: dict[str, Value] = {name: variable.default for name, variable in VARIABLES.items()}
         for name, field in (
             ("max_connections", "max_connections"),
             ("max_allowed_packet", "max_allowed_packet_bytes"),
@@ -76,12 +77,12 @@ class SystemVariables:
         self._globals.update(initial or {})
         self._configured = dict(self._globals)
         self._forced: Mapping[str, Value] = {}
-        self._parameters: Mapping[str, Any] = {}
+        self._parameters: Mapping[str, VariableValue] = {}
         self._forwards_by_default = False
         self._watchers: list[Callable[[], None]] = []
-        self._persisted: Mapping[str, Any] = {}
+        self._persisted: Mapping[str, VariableValue] = {}
         #: Cached (version, values) that new sessions inherit.
-        self._inherited: tuple[int, dict[str, Any]] = -1, {}
+        self._inherited: tuple[int, dict[str, VariableValue]] = -1, {}
         self._computed: dict[str, Callable[[], Value]] = {
             "hostname": lambda: cluster.hostname,
             "port": lambda: cluster.port,
@@ -109,7 +110,7 @@ class SystemVariables:
         self._watchers.append(callback)
         self._engine.on_persisted = self._apply_persisted
 
-    def set_parameters(self, parameters: Mapping[str, Any], *, forwards_writes: bool = False) -> None:
+    def set_parameters(self, parameters: Mapping[str, VariableValue], *, forwards_writes: bool = False) -> None:
         """Replace the validated values of the instance's parameter groups. Only those that differ are assigned.
 
         With `forwards_writes`, the read consistency is SESSION unless `parameters` has a value for it.
@@ -150,7 +151,7 @@ class SystemVariables:
         is_session = self.global_value(READ_CONSISTENCY) == "SESSION"
         return self._forwards_by_default and is_session and READ_CONSISTENCY not in self._persisted
 
-    def _apply_persisted(self, changes: Mapping[str, Any]) -> None:
+    def _apply_persisted(self, changes: Mapping[str, VariableValue]) -> None:
         """Apply a commit's values, including one that was persisted before and overridden by SET GLOBAL since."""
         self._load_persisted()
         self._globals.update({name: v for name, v in changes.items() if name in VARIABLES and v is not None})
@@ -177,7 +178,7 @@ class SystemVariables:
         self._globals.update(self._forced)
         self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
 
-    def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, Any]:
+    def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, VariableValue]:
         """Return the values that SET PERSIST stores (a `value` of None means DEFAULT). Raises SET GLOBAL's errors."""
         if name in VARIABLES and not VARIABLES[name].dynamic:
             raise mysql_error(1238, name, "non persistent read only")
@@ -191,7 +192,7 @@ class SystemVariables:
         ctx.set_variables(self._inherited[1])
         ctx.autocommit = bool(self._globals["autocommit"])
 
-    def _collect_inherited(self) -> dict[str, Any]:
+    def _collect_inherited(self) -> dict[str, VariableValue]:
         return {
             name: self._globals[name]
             for name, variable in VARIABLES.items()
@@ -302,7 +303,7 @@ class SystemVariables:
         else:
             ctx.set_variables(_with_dependent(name, value))
 
-    def validate(self, name: str, value: Value, ctx: SessionContext, scope: str) -> Any:
+    def validate(self, name: str, value: Value, ctx: SessionContext, scope: str) -> Value:
         """Return the value that an assignment would store, and give its warnings.
 
         `name` is in lower case, and `scope` is 'global' or 'session'. None means DEFAULT, and 'NULL' means NULL.
@@ -377,7 +378,7 @@ def _merge_switches(text: str, current: str, default: str, warn: Warn) -> str:
     return ",".join(f"{name}={state}" for name, state in switches.items())
 
 
-def _with_dependent(name: str, value: Any) -> dict[str, Any]:
+def _with_dependent(name: str, value: Value) -> dict[str, VariableValue]:
     """Return the assignments that setting a variable makes, including those to the variables that must match it."""
     if name in ("character_set_server", "character_set_connection"):
         return {name: value, name.replace("character_set", "collation"): get_charset(value).default_collation}

@@ -7,11 +7,10 @@ parser class may be compiled and cannot be subclassed, so importing this module 
 
 from __future__ import annotations
 
-from typing import Any
-
 from sqlglot import exp, parse_one
 from sqlglot.dialects.mysql import MySQL
 from sqlglot.errors import SqlglotError
+from sqlglot.parser import Parser
 from sqlglot.tokens import TokenType  # type: ignore[attr-defined]
 
 #: Functions with special syntax, which keep sqlglot's parsers.
@@ -38,14 +37,14 @@ def try_parse_leniently(text: str) -> exp.Expression | None:
     return tree if isinstance(tree, exp.Select | exp.SetOperation | exp.Subquery | exp.Values) else None
 
 
-def _typed_literal(_: Any, literal: Any, kind: Any) -> Any:
+def _typed_literal(_: Parser, literal: exp.Expr, kind: exp.Expr) -> exp.Cast:
     """Build a marked cast for DATE'...', TIME'...' or TIMESTAMP'...', where an invalid value is an error, not NULL."""
     node = exp.Cast(this=literal, to=kind)
     node.meta[TYPED_LITERAL] = True
     return node
 
 
-def _call_or_type(parser: Any) -> Any:
+def _call_or_type(parser: Parser) -> exp.Expr | None:
     """Parse an expression that starts with a type name.
 
     By default sqlglot tries ``DATE(x)`` as a type and then as a call, which parses ``x`` twice. In MySQL, the type of a
@@ -59,7 +58,7 @@ def _call_or_type(parser: Any) -> Any:
     return parser._parse_column() if is_call else parser._parse_type()
 
 
-def _between(parser: Any, subject: Any) -> Any:
+def _between(parser: Parser, subject: exp.Expr) -> exp.Between:
     """Parse the rest of BETWEEN. Its upper bound may be another predicate, such as ``b IN (...)``."""
     low = parser._parse_range_rhs()
     parser._match(TokenType.AND)

@@ -5,10 +5,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.bound_values import BoundText
@@ -287,12 +286,12 @@ def _try_extract_cells(statement: Statement, *, is_set: bool) -> Fingerprint | N
     return Fingerprint(_make_key(statement, normalized), params, kinds, normalized, positions, bool(params), has_minus)
 
 
-def literal_key(value: Value) -> tuple[type, Any]:
+def literal_key(value: Value) -> tuple[type, Hashable]:
     """Return a key that is equal only for identical literals: 1.50 differs from 1.5, and -0e0 from 0e0."""
     return type(value), str(value) if isinstance(value, Decimal | float) else value
 
 
-def _negate(value: Any) -> Value:
+def _negate(value: int | float | Decimal) -> Value:
     # The minus operator would round a Decimal to the default context's 28 digits.
     return value.copy_negate() if isinstance(value, Decimal) and value else -value
 
@@ -309,6 +308,6 @@ def measure_literal(value: Value) -> tuple[int, int]:
     return (value.startswith(("%", "_")) if isinstance(value, str) else count_digits(value)), 0
 
 
-def make_variant_key(pinned: Sequence[int], sized: Sequence[int], params: Sequence[Value]) -> tuple[Any, ...]:
+def make_variant_key(pinned: Sequence[int], sized: Sequence[int], params: Sequence[Value]) -> tuple[Hashable, ...]:
     """Return a key that is equal for the parameters that one plan serves."""
     return (*(literal_key(params[at]) for at in pinned), *(measure_literal(params[at]) for at in sized))

@@ -6,16 +6,17 @@ import json
 import re
 import struct
 from decimal import Decimal
-from typing import Any
+from typing import Any, NoReturn
 
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json, parse_json_number
 from aurora_mysql.catalog.values.json_incremental import load_json
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag, TaggedString, parse_tagged
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.udf.registry import udf
 
 
-def loads(text: str) -> Any:
+def loads(text: str) -> JsonNode:
     """Parse a value that goes into a document. A number that was a DECIMAL keeps its digits."""
     return parse_tagged(text) if TAG_UNIT in text else load_json(text, _DECODER)
 
@@ -26,14 +27,14 @@ def _parse_integer(token: str) -> int | Decimal:
     return value if -(2**63) <= value < 2**64 else Decimal(token)
 
 
-def _reject_constant(name: str) -> Any:
+def _reject_constant(name: str) -> NoReturn:
     raise ValueError(name)
 
 
 _DECODER = json.JSONDecoder(parse_constant=_reject_constant, parse_float=parse_json_number, parse_int=_parse_integer)
 
 
-def parse_argument(text: str, position: int, function: str) -> Any:
+def parse_argument(text: str, position: int, function: str) -> JsonNode:
     try:
         return parse_json(text)
     except JsonError as error:
@@ -84,7 +85,7 @@ def json_order(document: str) -> bytes:
     return order_key(loads(document))
 
 
-def order_key(value: Any) -> bytes:
+def order_key(value: JsonNode) -> bytes:
     """Return the sort key of a parsed value. Fractions that round to the same DOUBLE have the same key."""
     rank = bytes([_rank(value) + 1])
     if value is None or isinstance(value, bool):
@@ -101,7 +102,7 @@ def order_key(value: Any) -> bytes:
     if isinstance(value, list):
         return rank + b"".join(map(order_key, value)) + b"\0"
     keys = sorted(value)
-    return rank + struct.pack(">I", len(value)) + order_key(keys) + order_key([value[key] for key in keys])
+    return rank + struct.pack(">I", len(value)) + order_key([*keys]) + order_key([value[key] for key in keys])
 
 
 _SIGN = 1 << 63
@@ -114,7 +115,7 @@ def _time_number(time: str) -> int:
     return int(time.replace(":", "").replace(".", ""))
 
 
-def _rank(value: Any) -> int:
+def _rank(value: JsonNode) -> int:
     if isinstance(value, TaggedString):
         return len(_RANKS) + value.tag
     return _RANKS.index(int if isinstance(value, float | Decimal) else type(value))

@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, TypeGuard
 
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.udf.json import parse_string
 from aurora_mysql.sql.udf.numeric import parse_clamped_integer
@@ -24,8 +25,12 @@ _ANY_MEMBER, _ANY_ITEM, _ANY_DEPTH = ("*",), ("[*]",), ("**",)
 #: No array has an item at this index.
 _MAX_INDEX = 2**32
 
-#: A member's key, an array index (negative from the end), one of the three wildcards, or ("to", first, last).
-Step = Any
+#: A member's key, or an array index (negative from the end).
+SimpleStep = str | int
+#: A simple step, one of the three wildcards, or ("to", first, last).
+Step = SimpleStep | tuple[str] | tuple[str, int, int]
+#: The identity of a container and a key in it.
+_Place = tuple[int, SimpleStep | None]
 
 
 @bounded_cache(calls=2048, items=1_000_000)
@@ -67,68 +72,77 @@ def _index(last: str | None, digits: str | None) -> int:
 
 def has_wildcard(path: str) -> bool:
     """Return True if `path` has a wildcard or a range, and so may match several values."""
-    return any(isinstance(step, tuple) for step in parse_path(path))
+    return not _are_simple(parse_path(path))
 
 
-def parse_simple_path(path: str) -> tuple[Step, ...]:
+def _are_simple(steps: tuple[Step, ...]) -> TypeGuard[tuple[SimpleStep, ...]]:
+    return tuple not in map(type, steps)
+
+
+def parse_simple_path(path: str) -> tuple[SimpleStep, ...]:
     """Return the steps of a path to a single value. Raises 3149 if it has a wildcard or a range."""
-    if has_wildcard(path):
+    steps = parse_path(path)
+    if not _are_simple(steps):
         raise mysql_error(3149)
-    return parse_path(path)
+    return steps
 
 
-def find(root: Any, path: str) -> list[Any]:
+def find(root: JsonNode, path: str) -> list[JsonNode]:
     """Return all values that `path` matches."""
     steps = parse_path(path)
     if _ANY_DEPTH in steps:
         return _find_at_any_depth(root, steps)
     values = [root]
     for step in steps:
-        matches: list[Any] = []
+        matches: list[JsonNode] = []
         for value in values:
             if isinstance(step, str | int):
                 matches += value_at(value, (step,))
             elif _matches_itself(value, step):
                 matches.append(value)
             else:
-                matches += [value[key] for key in _matching_keys(value, step)]
+                matches += [child for _, child in _matching_children(value, step)]
         values = matches
     return values
 
 
-def _matching_keys(value: Any, step: Step) -> Iterable[Any]:
-    """Return the keys or indexes of the children of `value` that `step` selects."""
+def _matching_children(value: JsonNode, step: Step) -> Iterable[tuple[SimpleStep, JsonNode]]:
+    """Return the children of `value` that `step` selects, each with its key or index."""
     if isinstance(value, dict):
-        return value if step in (_ANY_MEMBER, _ANY_DEPTH) else [step] if step in value else ()
+        if isinstance(step, str):
+            return [(step, value[step])] if step in value else ()
+        return value.items() if step in (_ANY_MEMBER, _ANY_DEPTH) else ()
     if not isinstance(value, list) or isinstance(step, str) or step == _ANY_MEMBER:
         return ()
-    return range(len(value)) if step in (_ANY_ITEM, _ANY_DEPTH) else _indexes(step, len(value))
+    return enumerate(value) if step in (_ANY_ITEM, _ANY_DEPTH) else [(n, value[n]) for n in _indexes(step, len(value))]
 
 
-def _indexes(step: Step, length: int) -> range:
+def _indexes(step: int | tuple[str] | tuple[str, int, int], length: int) -> range:
     """Return the indexes that an index or a range selects in an array of `length` items."""
     first, last = (n if n >= 0 else length + n for n in ((step, step) if isinstance(step, int) else step[1:]))
     return range(max(first, 0), min(last + 1, length))
 
 
-def _matches_itself(value: Any, step: Step) -> bool:
+def _matches_itself(value: JsonNode, step: Step) -> bool:
     """Return True if `step` takes `value` for an array of one item, and selects that item."""
-    is_index = isinstance(step, int) or (isinstance(step, tuple) and step[0] == "to")
-    return is_index and not isinstance(value, list) and bool(_indexes(step, 1))
+    if isinstance(step, str) or (isinstance(step, tuple) and step[0] != "to"):
+        return False
+    return not isinstance(value, list) and bool(_indexes(step, 1))
 
 
-def _find_at_any_depth(root: Any, steps: tuple[Step, ...]) -> list[Any]:
+def _find_at_any_depth(root: JsonNode, steps: tuple[Step, ...]) -> list[JsonNode]:
     """Return the matches of a path with ``**``, which can reach one place in several ways, but returns it once."""
-    # A place is the identity of a container and a key in it.
-    found: dict[tuple[int, Any], Any] = {(0, None): root}
+    found: dict[_Place, JsonNode] = {(0, None): root}
     for step in steps:
-        matches: dict[tuple[int, Any], Any] = {}
+        matches: dict[_Place, JsonNode] = {}
         pending = list(reversed(found.items()))
         while pending:
             place, value = pending.pop()
             if step == _ANY_DEPTH and place in matches:
                 continue
-            children = [((id(value), key), value[key]) for key in _matching_keys(value, step)]
+            children: list[tuple[_Place, JsonNode]] = [
+                ((id(value), key), child) for key, child in _matching_children(value, step)
+            ]
             if step == _ANY_DEPTH:
                 matches[place] = value
                 pending += reversed(children)
@@ -138,7 +152,7 @@ def _find_at_any_depth(root: Any, steps: tuple[Step, ...]) -> list[Any]:
     return list(found.values())
 
 
-def value_at(value: Any, steps: tuple[Step, ...]) -> list[Any]:
+def value_at(value: JsonNode, steps: tuple[SimpleStep, ...]) -> list[JsonNode]:
     """Return a list of the value at the end of simple `steps`, or an empty list."""
     for step in steps:
         if isinstance(step, str):
@@ -158,19 +172,19 @@ def member_path(path: str, key: str) -> str:
     return f"{path}.{key}" if re.fullmatch(r"[A-Za-z_]\w*", key) else f"{path}.{json.dumps(key)}"
 
 
-def expand_path(root: Any, steps: tuple[Step, ...]) -> Iterable[str]:
+def expand_path(root: JsonNode, steps: tuple[Step, ...]) -> Iterable[str]:
     """Return the paths, without wildcards, of the values that `steps` match."""
     found = {"$": root}
     for step in steps:
-        matches: dict[str, Any] = {}
+        matches: dict[str, JsonNode] = {}
         pending = list(found.items())
         while pending:
             path, value = pending.pop()
             if step == _ANY_DEPTH and path in matches:
                 continue  # several wildcards reach one value in exponentially many ways
             children = [
-                (member_path(path, key) if isinstance(key, str) else f"{path}[{key}]", value[key])
-                for key in _matching_keys(value, step)
+                (member_path(path, key) if isinstance(key, str) else f"{path}[{key}]", child)
+                for key, child in _matching_children(value, step)
             ]
             if step == _ANY_DEPTH:
                 matches[path] = value
@@ -181,9 +195,9 @@ def expand_path(root: Any, steps: tuple[Step, ...]) -> Iterable[str]:
     return found
 
 
-def resolve_steps(root: Any, steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def resolve_steps(root: JsonNode, steps: tuple[SimpleStep, ...]) -> tuple[SimpleStep, ...]:
     """Return simple `steps` without the indexes that select a value that is not an array, as ``[0]`` does."""
-    kept: list[Step] = []
+    kept: list[SimpleStep] = []
     values = [root]
     for step in steps:
         if not (values and _matches_itself(values[0], step)):
@@ -192,7 +206,7 @@ def resolve_steps(root: Any, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     return tuple(kept)
 
 
-def assign(root: Any, path: str, value: Any, *, create: bool, replace: bool) -> Any:
+def assign(root: JsonNode, path: str, value: JsonNode, *, create: bool, replace: bool) -> JsonNode:
     """Set the value at `path` if it is missing (`create`) or present (`replace`), and return the new root."""
     holder = [root]
     *steps, last = 0, *resolve_steps(root, parse_simple_path(path))
@@ -205,7 +219,8 @@ def assign(root: Any, path: str, value: Any, *, create: bool, replace: bool) -> 
                 parent[last] = value
         elif create:
             # A value that is not an array becomes the first item of one.
-            items = parent if isinstance(parent, list) else [parent]
+            items: list[JsonNode] = parent if isinstance(parent, list) else [parent]
             items.insert(0 if last < 0 else len(items), value)
-            value_at(holder, tuple(steps[:-1]))[0][steps[-1]] = items
+            container: Any = value_at(holder, tuple(steps[:-1]))[0]
+            container[steps[-1]] = items
     return holder[0]

@@ -7,10 +7,10 @@ import datetime as dt
 import math
 import re
 from decimal import ROUND_HALF_UP, Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, json_number_text, parse_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.sql.udf.json import loads
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time, time_text
@@ -21,6 +21,7 @@ _VARCHAR_CODE = 15
 _INTEGER = re.compile(r"[ \t]*+[-+]?[0-9]{1,100}")
 _NUMBER = re.compile(r"[ \t]*+[-+]?(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:[eE][-+]?[0-9]{1,4})?")
 _RANGES = {"int": range(-(2**63), 2**63), "uint": range(2**64), "year": range(1901, 2156)}
+_NO_INTEGER = Decimal("0.5")
 _MAX_FLOAT = 3.4028234e38
 #: The types of the tagged strings that JSON_VALUE returns as each temporal type.
 _TEMPORAL_TAGS = {
@@ -62,8 +63,9 @@ def round_json_number(document: str) -> str:
 def find_equal_integer(document: str) -> int | Decimal:
     """Return the 64-bit integer that equals a JSON value, or else a number that equals no integer."""
     value = loads(document)
-    is_integer = type(value) in (int, float, Decimal) and value == int(value) and -(2**63) <= value < 2**64
-    return int(value) if is_integer else Decimal("0.5")
+    if isinstance(value, bool) or not isinstance(value, int | float | Decimal):
+        return _NO_INTEGER
+    return int(value) if value == int(value) and -(2**63) <= value < 2**64 else _NO_INTEGER
 
 
 @udf("my_json_returned", ["VARCHAR", "VARCHAR", "BIGINT"], "VARCHAR")
@@ -87,7 +89,7 @@ def convert_returned(document: str, target: str, whole_digits: int) -> str | Non
     return repr(float(value)) if abs(float(value)) < (_MAX_FLOAT if target == "float" else math.inf) else None
 
 
-def _convert_temporal(value: Any, target: str) -> str | None:
+def _convert_temporal(value: JsonNode, target: str) -> str | None:
     if not isinstance(value, str) or (isinstance(value, TaggedString) and value.tag not in _TEMPORAL_TAGS[target]):
         return None
     if target == "time":

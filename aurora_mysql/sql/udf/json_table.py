@@ -12,6 +12,7 @@ from typing import Any
 
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString, strip_tags
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.udf.json import loads, parse_argument
 from aurora_mysql.sql.udf.json_path import find
@@ -47,8 +48,8 @@ class TableColumn:
     scale: int = 0
     low: int | None = None
     high: int | None = None
-    on_empty: Any = "null"
-    on_error: Any = "null"
+    on_empty: str | list[str] = "null"
+    on_error: str | list[str] = "null"
     columns: tuple[TableColumn, ...] = field(default=())
     #: The session's time zone, to which a datetime with an offset is converted.
     time_zone: str = "UTC"
@@ -80,7 +81,7 @@ def json_table(document: str, specification: str) -> list[list[str | None]]:
     return [row for number, item in enumerate(items, 1) for row in _rows(item, number, columns)]
 
 
-def _rows(item: Any, number: int, columns: tuple[TableColumn, ...]) -> list[list[str | None]]:
+def _rows(item: JsonNode, number: int, columns: tuple[TableColumn, ...]) -> list[list[str | None]]:
     """Return the rows of one match: its own columns, repeated for the rows of each NESTED PATH in turn."""
     width = sum(c.width() for c in columns)
     base: list[str | None] = [None] * width
@@ -102,7 +103,7 @@ def _rows(item: Any, number: int, columns: tuple[TableColumn, ...]) -> list[list
     return rows or [base]
 
 
-def _value(item: Any, column: TableColumn) -> str | None:
+def _value(item: JsonNode, column: TableColumn) -> str | None:
     matches = find(item, column.path)
     if column.kind == "exists":
         return "1" if matches else "0"
@@ -129,7 +130,7 @@ def _default(column: TableColumn, text: str) -> str | None:
         return None
 
 
-def _convert(value: Any, column: TableColumn) -> str | None:
+def _convert(value: JsonNode, column: TableColumn) -> str | None:
     if column.kind == "json":
         return dump_json(value)
     if value is None:
@@ -144,8 +145,7 @@ def _convert(value: Any, column: TableColumn) -> str | None:
         if math.isinf(number := float(_number(value))):
             raise _InvalidValue
         return repr(number)
-    text = {True: "true", False: "false"}[value] if isinstance(value, bool) else value
-    text = str(text) if isinstance(text, str) else strip_tags(dump_json(text))
+    text = str(value) if isinstance(value, str) else strip_tags(dump_json(value))
     is_blob = isinstance(value, TaggedString) and value.tag is JsonTag.BLOB
     if is_blob or column.kind in ("binary", "varbinary"):
         return _convert_bytes(base64.b64decode(text.rpartition(":")[2]) if is_blob else text.encode(), column)
@@ -176,7 +176,7 @@ def _convert_bytes(data: bytes, column: TableColumn) -> str | None:
     return data.ljust(column.length if column.kind == "binary" else 0, b"\0").hex()
 
 
-def _number(value: Any) -> Decimal:
+def _number(value: JsonNode) -> Decimal:
     if isinstance(value, str):
         matches = re.match(r"\s*[+-]?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?\s*$", value, re.ASCII)
         if matches is None:
@@ -187,7 +187,7 @@ def _number(value: Any) -> Decimal:
         raise _InvalidValue from None
 
 
-def _integer(value: Any, column: TableColumn) -> str:
+def _integer(value: JsonNode, column: TableColumn) -> str:
     number = _number(value).to_integral_value(ROUND_HALF_UP)
     low, high = _RANGES[column.kind]
     low, high = (low if column.low is None else column.low), (high if column.high is None else column.high)
@@ -196,7 +196,7 @@ def _integer(value: Any, column: TableColumn) -> str:
     return str(int(number))
 
 
-def _decimal(value: Any, column: TableColumn) -> str:
+def _decimal(value: JsonNode, column: TableColumn) -> str:
     with localcontext() as exact:
         exact.prec = 120
         number, limit = _number(value), Decimal(10) ** (column.length - column.scale)

@@ -9,17 +9,20 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from functools import cache
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import duckdb
 from duckdb import sqltypes
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.result import Value
 
-_F = TypeVar("_F", bound=Callable[..., Any])
+#: The parameter types and the result type of its registration say what a function takes and returns.
+Udf = Callable[..., Value]
+_F = TypeVar("_F", bound=Udf)
 
 #: (name, function, parameter types or None if variadic, result type, receives NULLs, volatile)
-FUNCTIONS: list[tuple[str, Callable[..., Any], list[str] | None, str, bool, bool]] = []
+FUNCTIONS: list[tuple[str, Udf, list[str] | None, str, bool, bool]] = []
 
 
 def udf(
@@ -38,13 +41,13 @@ def udf(
 
 
 @cache
-def find_udf(name: str) -> Callable[..., Any]:
+def find_udf(name: str) -> Udf:
     """Return the Python function of a UDF."""
     return next(function for own_name, function, *_ in FUNCTIONS if own_name == name)
 
 
 #: Vectorized UDFs, which get Arrow columns of about 2,000 rows: (name, function, parameter types, result type).
-VECTOR_FUNCTIONS: list[tuple[str, Callable[..., Any], list[str], str]] = []
+VECTOR_FUNCTIONS: list[tuple[str, Udf, list[str], str]] = []
 
 
 def vector_udf(name: str, parameters: list[str], result: str) -> Callable[[_F], _F]:
@@ -75,15 +78,15 @@ def install(connection: duckdb.DuckDBPyConnection) -> None:
         connection.create_function(name, function, types, _find_type(result), type="arrow", null_handling="special")
 
 
-def _find_type(name: str) -> Any:
+def _find_type(name: str) -> sqltypes.DuckDBPyType | str:
     """Return DuckDB's object for a simple type, or else `name`. Parsing every name would double the time to install."""
     return getattr(sqltypes, name, name)
 
 
-def _report_overflow(function: Callable[..., Any]) -> Callable[..., Any]:
+def _report_overflow(function: Udf) -> Udf:
     """Raise 1690 if `function` fails for an infinite argument. DuckDB computes on after a DOUBLE has overflowed."""
 
-    def call(*arguments: Any) -> Any:
+    def call(*arguments: Value) -> Value:
         try:
             return function(*arguments)
         except (ArithmeticError, ValueError) as error:
@@ -94,16 +97,16 @@ def _report_overflow(function: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-def _strict(function: Callable[..., Any], arity: int) -> Callable[..., Any]:
+def _strict(function: Udf, arity: int) -> Udf:
     """Return NULL if an argument is NULL. DuckDB counts the declared parameters, so each arity needs a wrapper."""
 
-    def call(*arguments: Any) -> Any:
+    def call(*arguments: Value) -> Value:
         for argument in arguments:
             if argument is None:
                 return None
         return function(*arguments)
 
-    wrappers: dict[int, Callable[..., Any]] = {
+    wrappers: dict[int, Udf] = {
         0: lambda: function(),
         1: lambda a: None if a is None else function(a),
         2: lambda a, b: None if a is None or b is None else function(a, b),
@@ -117,10 +120,10 @@ def _strict(function: Callable[..., Any], arity: int) -> Callable[..., Any]:
     return wrappers[arity]
 
 
-def _variadic(function: Callable[..., Any]) -> Callable[..., Any]:
+def _variadic(function: Udf) -> Udf:
     """Hide the annotations of `function`, which DuckDB would take for the parameter types."""
     return lambda *arguments: function(*arguments)
 
 
-def _all_present(function: Callable[..., Any]) -> Callable[..., Any]:
+def _all_present(function: Udf) -> Udf:
     return lambda *arguments: None if any(a is None for a in arguments) else function(*arguments)

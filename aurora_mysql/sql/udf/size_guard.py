@@ -7,8 +7,6 @@ after another.
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -64,7 +62,9 @@ def fits(functions: pa.ChunkedArray, sizes: pa.ChunkedArray, tokens: pa.ChunkedA
 
 
 @vector_udf("my_times", ["VARCHAR", "BIGINT", "BIGINT", "BIGINT"], "BIGINT")
-def times(functions: pa.ChunkedArray, counts: pa.ChunkedArray, sizes: pa.ChunkedArray, tokens: pa.ChunkedArray) -> Any:
+def times(
+    functions: pa.ChunkedArray, counts: pa.ChunkedArray, sizes: pa.ChunkedArray, tokens: pa.ChunkedArray
+) -> pa.Array:
     """Return how often to repeat strings of `sizes` bytes: `counts`, at least 0, or NULL if the result is too long."""
     too_many = get_max_result_bytes(tokens[0].as_py()) + 1
     count = pc.min_element_wise(pc.max_element_wise(counts, 0, skip_nulls=False), too_many, skip_nulls=False)

@@ -12,10 +12,10 @@ import itertools
 import threading
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any
 from weakref import WeakValueDictionary
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.registry import udf
 
 _tokens = itertools.count(1)
@@ -24,7 +24,7 @@ _open: WeakValueDictionary[int, CallResults] = WeakValueDictionary()
 #: The most distinct calls in one statement, which bounds its memory.
 MAX_CALLS = 1_000_000
 
-Arguments = tuple[Any, ...]
+Arguments = tuple[Value, ...]
 
 
 class CallResults:
@@ -40,7 +40,7 @@ class CallResults:
         self.token = next(_tokens)
         self._each_time = each_time
         self._one_by_one = one_by_one
-        self._results: list[dict[Arguments, Any]] = [{} for _ in each_time]
+        self._results: list[dict[Arguments, Value]] = [{} for _ in each_time]
         self._lock = threading.Lock()
         self.begin_round()
         _open[self.token] = self
@@ -60,10 +60,10 @@ class CallResults:
         """Return the call site that missed first, and the (key, arguments) of its pending calls, in order."""
         return self._site, list(self._pending.items())
 
-    def answer(self, site: int, key: Arguments, value: Any) -> None:
+    def answer(self, site: int, key: Arguments, value: Value) -> None:
         self._results[site][key] = value
 
-    def find(self, site: int, arguments: Arguments) -> Any:
+    def find(self, site: int, arguments: Arguments) -> Value:
         """Return the result of a call, or record it and return NULL. Raises 1041 beyond `MAX_CALLS`."""
         key = arguments
         results = self._results[site]
@@ -85,7 +85,7 @@ class CallResults:
         return None
 
 
-def _call(token: int, site: int, *arguments: Any) -> Any:
+def _call(token: int, site: int, *arguments: Value) -> Value:
     return _open[token].find(site, arguments)
 
 

@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Required, TypedDict
 
 _MAX_SIGNED = 2**63 - 1
 
 
-def parse_table(table: str) -> dict[str, dict[str, Any]]:
+class VariableFields(TypedDict, total=False):
+    """The fields of `Variable` that a line of a table sets."""
+
+    default: Required[bool | int | str]
+    low: int
+    high: int
+    choices: tuple[str, ...]
+
+
+def parse_table(table: str) -> dict[str, VariableFields]:
     """Return fields of `Variable` by name. A line has a name, a default, and then ``low..high`` or the choices.
 
     A range without `high` ends at the largest signed integer, and a line with only a name is a text that starts empty.
     """
-    variables: dict[str, dict[str, Any]] = {}
+    variables: dict[str, VariableFields] = {}
     for line in table.strip().splitlines():
         name, default, allowed = (*line.split(), "", "")[:3]
         low, is_range, high = allowed.partition("..")

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+
+from aurora_mysql.catalog.model import VariableValue
 
 TLS_1_2, TLS_1_3 = "TLSv1.2", "TLSv1.3"
 #: By variable, the names that the server can offer.
@@ -49,9 +50,9 @@ class TlsPolicy:
     suites: tuple[str, ...] = ()
 
     @classmethod
-    def from_parameters(cls, values: Mapping[str, Any]) -> TlsPolicy:
+    def from_parameters(cls, values: Mapping[str, VariableValue]) -> TlsPolicy:
         """Return the policy for the validated values of a parameter group."""
-        return cls(*(_split_names(values.get(variable, "")) for variable in OFFERED))
+        return cls(*(_split_names(str(values.get(variable, ""))) for variable in OFFERED))
 
     def allows(self, version: str, cipher: str) -> bool:
         ciphers = self.suites if version == TLS_1_3 else self.ciphers

@@ -8,7 +8,8 @@ from enum import Enum, auto
 from typing import Any, Literal
 
 from aurora_mysql import AURORA_VERSION, __version__
-from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE
+from aurora_mysql.catalog.model import VariableValue
+from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE, VariableFields
 from aurora_mysql.sql.context.variables.read_only_variables import FIXED
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED
 
@@ -63,6 +64,7 @@ class Variable:
     """A variable definition. `low` and `high` bound an integer, and `choices` lists an enumeration's values."""
 
     effect: Effect
+    #: A `VariableValue`. Its type is the variable's type, which the code that names a variable relies on.
     default: Any
     scope: Scope = "both"
     low: int = 0
@@ -77,16 +79,16 @@ class Variable:
         return self.effect is not Effect.READ_ONLY and not self.is_static
 
 
-def define_static(effect: Effect, table: Mapping[str, Mapping[str, Any]]) -> dict[str, Variable]:
+def define_static(effect: Effect, table: Mapping[str, VariableFields]) -> dict[str, Variable]:
     """Return global variables that only a parameter group can set, from the other fields of each."""
     return {name: Variable(effect, scope="global", is_static=True, **fields) for name, fields in table.items()}
 
 
-def _static(default: Any) -> Variable:
+def _static(default: VariableValue) -> Variable:
     return Variable(APPLIED, default, "global", is_static=True)
 
 
-def _fixed(default: Any, scope: Scope = "global") -> Variable:
+def _fixed(default: VariableValue, scope: Scope = "global") -> Variable:
     return Variable(Effect.READ_ONLY, default, scope)
 
 
@@ -373,5 +375,5 @@ HINTABLE = frozenset(
      "sql_select_limit", "time_zone", "timestamp", "tmp_table_size", "unique_checks", "updatable_views_with_limit",
      "use_secondary_engine", "windowing_use_high_precision")
 )  # fmt: skip
-VARIABLES |= {name: _fixed(**fields) for name, fields in FIXED.items()}
+VARIABLES |= {name: _fixed(fields["default"]) for name, fields in FIXED.items()}
 VARIABLES |= define_static(HARMLESS, TUNING) | define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import base64
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.sql.functions.parameters import DOCUMENT
 from aurora_mysql.sql.functions.registry import builtin
 from aurora_mysql.sql.type_rules import types
@@ -28,7 +28,7 @@ def json_storage_free(document: str) -> int:
     return 0
 
 
-def _value_bytes(value: Any) -> int:
+def _value_bytes(value: JsonNode) -> int:
     """Return the size of a value without its type byte."""
     if value is None or isinstance(value, bool):
         return 1
@@ -55,7 +55,7 @@ def _opaque_bytes(value: Decimal | TaggedString) -> int:
     return len(base64.b64decode(value.rpartition(":")[2])) if value.tag >= JsonTag.BIT else 8
 
 
-def _container_bytes(container: dict[str, Any] | list[Any]) -> int:
+def _container_bytes(container: dict[str, JsonNode] | list[JsonNode]) -> int:
     keys = [len(key.encode()) for key in container] if isinstance(container, dict) else []
     values = container.values() if isinstance(container, dict) else container
     sizes = [(_value_bytes(value), value is None or isinstance(value, int)) for value in values]

@@ -9,12 +9,22 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cache
 from itertools import islice
-from typing import Any
+from types import ModuleType
+from typing import Any, Protocol
 
 import regex
 
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.functions.documents.schemas import LOCATION, MEMBERS, Schema, format_pointer
+from aurora_mysql.sql.functions.documents.schemas import (
+    LOCATION,
+    MEMBERS,
+    MemberRules,
+    Schema,
+    Subschema,
+    format_pointer,
+    is_number,
+)
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.json import order_key
 
@@ -24,8 +34,15 @@ _BASE_STEPS, _STEPS_PER_CHARACTER = 100_000, 20
 _MAX_DEPTH = 320
 _PATTERN_TIMEOUT_S = 0.5
 
+
+class _Validator(Protocol):
+    """The part of the library's validator that the keywords here use."""
+
+    def descend(self, instance: JsonNode, schema: Subschema | bool, path: str | None = None) -> Iterator[Exception]: ...
+
+
 #: The library's signature of a keyword: (validator, the keyword's value, the document's value, subschema) -> errors.
-_Keyword = Callable[[Any, Any, Any, Any], Iterable[Any]]
+_Keyword = Callable[[_Validator, Any, JsonNode, Subschema], Iterable[Exception]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +63,7 @@ class _Run:
 _run: ContextVar[_Run] = ContextVar("json_schema_run")
 
 
-def find_violation(schema: Schema, document: Any, document_chars: int, session: int) -> Violation | None:
+def find_violation(schema: Schema, document: JsonNode, document_chars: int, session: int) -> Violation | None:
     """Return the first violation. Raises 1235 or 3699 if a limit is exceeded, and 1317 if the statement is killed."""
     token = _run.set(_Run(schema, session, _BASE_STEPS + _STEPS_PER_CHARACTER * document_chars))
     try:
@@ -59,7 +76,7 @@ def find_violation(schema: Schema, document: Any, document_chars: int, session: 
 
 
 @cache
-def _library() -> Any:
+def _library() -> ModuleType:
     """Import jsonschema on first use, because the import would add a tenth of a second to every process start."""
     return importlib.import_module("jsonschema")
 
@@ -80,7 +97,7 @@ def _validator_class() -> Any:
 
 
 def _with_limits(keyword: _Keyword) -> _Keyword:
-    def apply(validator: Any, value: Any, instance: Any, schema: Any) -> list[Any]:
+    def apply(validator: _Validator, value: object, instance: JsonNode, schema: Subschema) -> list[Exception]:
         run = _run.get()
         end_if_killed(run.session)
         run.steps_left -= 1
@@ -96,7 +113,7 @@ def _with_limits(keyword: _Keyword) -> _Keyword:
     return apply
 
 
-def _errors_if(is_violated: bool) -> list[Any]:
+def _errors_if(is_violated: bool) -> list[Exception]:
     return [_library().ValidationError("")] if is_violated else []
 
 
@@ -105,7 +122,7 @@ def _as_one_violation(keyword: _Keyword) -> _Keyword:
     return lambda *arguments: _errors_if(any(True for _ in keyword(*arguments)))
 
 
-def _reference(validator: Any, location: str, instance: Any, _: Any) -> Iterator[Any]:
+def _reference(validator: _Validator, location: str, instance: JsonNode, _: Subschema) -> Iterator[Exception]:
     yield from validator.descend(instance, _run.get().schema.targets[location])
 
 
@@ -119,14 +136,14 @@ def _matches(pattern: regex.Pattern[str], text: str) -> bool:
         raise mysql_error(3698) from None
 
 
-def _pattern(_: Any, pattern: regex.Pattern[str], instance: Any, __: Any) -> list[Any]:
+def _pattern(_: _Validator, pattern: regex.Pattern[str], instance: JsonNode, __: Subschema) -> list[Exception]:
     return _errors_if(isinstance(instance, str) and not _matches(pattern, instance))
 
 
-def _members(validator: Any, rules: Any, instance: Any, _: Any) -> Iterator[Any]:
+def _members(validator: _Validator, rules: MemberRules, instance: JsonNode, _: Subschema) -> Iterator[Exception]:
     properties, patterns, additional = rules
     for name, member in instance.items() if isinstance(instance, dict) else ():
-        schemas = [properties[name]] if name in properties else []
+        schemas: list[Subschema | bool] = [properties[name]] if name in properties else []
         schemas += [schema for pattern, schema in patterns if _matches(pattern, name)]
         if not schemas and additional is False:
             yield _library().ValidationError("", validator="additionalProperties", path=[name])
@@ -134,8 +151,8 @@ def _members(validator: Any, rules: Any, instance: Any, _: Any) -> Iterator[Any]
             yield from validator.descend(member, schema, path=name)
 
 
-def _multiple_of(_: Any, divisor: float, instance: Any, __: Any) -> list[Any]:
-    if type(instance) not in (int, float):
+def _multiple_of(_: _Validator, divisor: float, instance: JsonNode, __: Subschema) -> list[Exception]:
+    if not is_number(instance):
         return []
     if isinstance(instance, int) and isinstance(divisor, int):
         return _errors_if(instance % divisor != 0)
@@ -144,7 +161,7 @@ def _multiple_of(_: Any, divisor: float, instance: Any, __: Any) -> list[Any]:
     return _errors_if(math.isfinite(quotient) and abs(instance) - math.floor(quotient) * divisor > 0)
 
 
-def _unique_items(_: Any, __: Any, instance: Any, ___: Any) -> list[Any]:
+def _unique_items(_: _Validator, __: bool, instance: JsonNode, ___: Subschema) -> list[Exception]:
     """Find equal items in linear time. The library compares all pairs of objects."""
     if not isinstance(instance, list):
         return []

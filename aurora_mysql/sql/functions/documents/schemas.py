@@ -9,11 +9,12 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import TypeGuard
 from urllib.parse import quote, unquote
 
 import regex
 
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.udf.numeric import parse_clamped_integer
 
@@ -27,7 +28,10 @@ _TYPES = ("null", "boolean", "object", "array", "string", "number", "integer")
 _MAX_REPETITIONS = 100_000
 _COUNT = re.compile(r"([)}]?)\{(\d{1,12})")
 
-Subschema = dict[str, Any]
+#: The values of the keywords, and the subschema's location.
+Subschema = dict[str, object]
+#: The value of `MEMBERS`: the subschemas by name, those by pattern, and the rule for the other members.
+MemberRules = tuple[dict[str, Subschema], list[tuple["regex.Pattern[str]", Subschema]], Subschema | bool]
 
 
 def format_pointer(steps: Iterable[str | int]) -> str:
@@ -35,21 +39,21 @@ def format_pointer(steps: Iterable[str | int]) -> str:
     return "#" + "".join("/" + quote(str(step).replace("~", "~0").replace("/", "~1"), safe="") for step in steps)
 
 
-def _is_number(value: Any) -> bool:
+def is_number(value: JsonNode) -> TypeGuard[float]:
     return type(value) in (int, float)
 
 
-def _is_count(value: Any) -> bool:
+def _is_count(value: JsonNode) -> bool:
     return type(value) is int and value >= 0
 
 
 #: The keywords that have no subschemas, each with the test of a well-formed value.
-_SIMPLE_KEYWORDS: dict[str, Callable[[Any], bool]] = {
-    "minimum": _is_number,
-    "maximum": _is_number,
+_SIMPLE_KEYWORDS: dict[str, Callable[[JsonNode], bool]] = {
+    "minimum": is_number,
+    "maximum": is_number,
     "exclusiveMinimum": lambda value: value is True,
     "exclusiveMaximum": lambda value: value is True,
-    "multipleOf": lambda value: _is_number(value) and value > 0,
+    "multipleOf": lambda value: is_number(value) and value > 0,
     "uniqueItems": lambda value: value is True,
     "required": lambda value: isinstance(value, list) and all(isinstance(name, str) for name in value),
     **dict.fromkeys(("minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"), _is_count),
@@ -57,7 +61,7 @@ _SIMPLE_KEYWORDS: dict[str, Callable[[Any], bool]] = {
 }
 
 
-def _try_compile(pattern: Any) -> regex.Pattern[str] | None:
+def _try_compile(pattern: JsonNode) -> regex.Pattern[str] | None:
     """Compile a pattern, or return None for an invalid one, which MySQL ignores."""
     if not isinstance(pattern, str):
         return None
@@ -75,7 +79,7 @@ def _try_compile(pattern: Any) -> regex.Pattern[str] | None:
 class Schema:
     """A reduced schema. The keywords of each subschema are in the order in which MySQL reports violations."""
 
-    def __init__(self, source: dict[str, Any]) -> None:
+    def __init__(self, source: dict[str, JsonNode]) -> None:
         self._source = source
         #: The target of each ``$ref``, by its location.
         self.targets: dict[str, Subschema] = {}
@@ -86,14 +90,14 @@ class Schema:
             if (location := format_pointer(steps)) not in self.targets:
                 self.targets[location] = self._reduce(self._find(steps), steps)
 
-    def _find(self, steps: list[str | int]) -> Any:
-        value: Any = self._source
+    def _find(self, steps: list[str | int]) -> JsonNode:
+        value: JsonNode = self._source
         for step in steps:
             members = {str(n): item for n, item in enumerate(value)} if isinstance(value, list) else value
-            value = members.get(step) if isinstance(members, dict) else None
+            value = members.get(str(step)) if isinstance(members, dict) else None
         return value
 
-    def _reduce(self, source: Any, steps: list[str | int]) -> Subschema:
+    def _reduce(self, source: JsonNode, steps: list[str | int]) -> Subschema:
         reduced: Subschema = {LOCATION: format_pointer(steps)}
         if not isinstance(source, dict):
             return reduced
@@ -115,11 +119,11 @@ class Schema:
                 reduced[keyword] = source[keyword]
         return reduced | self._reduce_combinations(source, steps)
 
-    def _reduce_children(self, source: dict[str, Any], steps: list[str | int]) -> Subschema:
+    def _reduce_children(self, source: dict[str, JsonNode], steps: list[str | int]) -> Subschema:
         """Return the keywords that apply to the members of an object or the items of an array."""
 
         def named(keyword: str) -> dict[str, Subschema]:
-            members = source[keyword] if isinstance(source.get(keyword), dict) else {}
+            members = value if isinstance(value := source.get(keyword), dict) else {}
             return {name: self._reduce(member, [*steps, keyword, name]) for name, member in members.items()}
 
         def additional(keyword: str) -> Subschema | bool:
@@ -127,7 +131,8 @@ class Schema:
             return self._reduce(value, [*steps, keyword]) if isinstance(value, dict) else value is not False
 
         patterns = [(_try_compile(pattern), member) for pattern, member in named("patternProperties").items()]
-        members = (named("properties"), [pair for pair in patterns if pair[0]], additional("additionalProperties"))
+        valid = [(pattern, member) for pattern, member in patterns if pattern]
+        members: MemberRules = (named("properties"), valid, additional("additionalProperties"))
         reduced: Subschema = {} if members == ({}, [], True) else {MEMBERS: members}
         if isinstance(items := source.get("items"), list):
             reduced["items"] = [self._reduce(item, [*steps, "items", n]) for n, item in enumerate(items)]
@@ -136,7 +141,7 @@ class Schema:
             reduced["items"] = self._reduce(items, [*steps, "items"])
         return reduced
 
-    def _reduce_combinations(self, source: dict[str, Any], steps: list[str | int]) -> Subschema:
+    def _reduce_combinations(self, source: dict[str, JsonNode], steps: list[str | int]) -> Subschema:
         """Return the keywords that apply other schemas to the same value."""
         reduced: Subschema = {}
         if isinstance(dependencies := source.get("dependencies"), dict):

@@ -13,6 +13,7 @@ from aurora_mysql.sql.functions.documents.xpath_values import (
     Context,
     Expression,
     Step,
+    XPathValue,
     apply_operator,
     apply_steps,
     to_boolean,
@@ -45,7 +46,7 @@ def _is_name(token: str) -> bool:
     return token[:1].isalpha() or token.startswith("_")
 
 
-def _apply_operators(first: Expression, rest: list[tuple[str, Expression]], context: Context) -> object:
+def _apply_operators(first: Expression, rest: list[tuple[str, Expression]], context: Context) -> XPathValue:
     value = first(context)
     for operator, operand in rest:
         value = apply_operator(operator, value, operand(context), context)

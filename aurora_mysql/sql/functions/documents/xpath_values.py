@@ -1,7 +1,4 @@
-"""The values, axes, operators and functions of XPath, with MySQL's meaning.
-
-A value is a number, a string, a truth value, None, or a node set: a list of node numbers in document order.
-"""
+"""The values, axes, operators and functions of XPath, with MySQL's meaning."""
 
 from __future__ import annotations
 
@@ -9,13 +6,15 @@ import math
 import operator
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import unsupported
 from aurora_mysql.sql.functions.documents.xml_tree import Kind, Node
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.numeric import leading_number
+
+#: A list is a node set: the numbers of its nodes in document order.
+XPathValue = bool | int | float | str | list[int] | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +35,7 @@ class Context:
     size: int = 1
 
 
-Expression = Callable[[Context], Any]
+Expression = Callable[[Context], XPathValue]
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,31 +84,31 @@ def _select(step: Step, origin: int, document: Document) -> list[int]:
     return found
 
 
-def _require_nodes(value: Any) -> list[int]:
+def _require_nodes(value: XPathValue) -> list[int]:
     if not isinstance(value, list):
         raise unsupported("an XPath value that is not a node set in this place")
     return value
 
 
-def _texts(value: Any, context: Context) -> list[str]:
+def _texts(value: XPathValue, context: Context) -> list[str]:
     """Return the pieces of text directly inside the nodes of a node set, in document order."""
     pieces = (piece for number in _require_nodes(value) for piece in context.document.nodes[number].texts)
     return [text for _, text in sorted(pieces)]
 
 
-def to_string(value: Any, context: Context) -> str:
+def to_string(value: XPathValue, context: Context) -> str:
     return " ".join(_texts(value, context)) if isinstance(value, list) else "" if value is None else to_text(value)
 
 
-def to_boolean(value: Any) -> bool:
+def to_boolean(value: XPathValue) -> bool:
     return bool(leading_number(value)[0] if isinstance(value, str) else value)
 
 
-def _to_number(value: Any, context: Context) -> float:
+def _to_number(value: XPathValue, context: Context) -> float:
     return float(value if isinstance(value, int | float) else leading_number(to_string(value, context))[0])
 
 
-def _to_key(value: Any, context: Context) -> str:
+def _to_key(value: XPathValue, context: Context) -> str:
     text = to_string(value, context)
     return text if context.document.is_case_sensitive else text.casefold()
 
@@ -120,7 +119,7 @@ _COMPARISONS = {
 _ARITHMETIC = {"+": operator.add, "-": operator.sub, "*": operator.mul, "div": operator.floordiv, "mod": math.fmod}
 
 
-def apply_operator(name: str, left: Any, right: Any, context: Context) -> Any:
+def apply_operator(name: str, left: XPathValue, right: XPathValue, context: Context) -> XPathValue:
     if name == "|":
         return sorted({*_require_nodes(left), *_require_nodes(right)})
     if name in ("and", "or"):
@@ -136,16 +135,16 @@ def apply_operator(name: str, left: Any, right: Any, context: Context) -> Any:
     return result if math.isfinite(result) else None
 
 
-def _compare(name: str, left: Any, right: Any, context: Context) -> bool:
+def _compare(name: str, left: XPathValue, right: XPathValue, context: Context) -> bool:
     end_if_killed(context.document.session)
     convert = _to_key if isinstance(left, str) and isinstance(right, str) else _to_number
     return bool(_COMPARISONS[name](convert(left, context), convert(right, context)))
 
 
-def _substring(context: Context, value: Any, start: Any, length: Any = None) -> str:
+def _substring(context: Context, value: XPathValue, start: XPathValue, length: XPathValue = None) -> str:
     text = to_string(value, context)
 
-    def to_index(number: Any) -> int:
+    def to_index(number: XPathValue) -> int:
         return round(max(-len(text) - 1, min(_to_number(number, context), len(text) + 1)))
 
     first = to_index(start)
@@ -153,12 +152,12 @@ def _substring(context: Context, value: Any, start: Any, length: Any = None) -> 
     return rest if length is None else rest[: max(to_index(length), 0)]
 
 
-def _rounding(function: Callable[[float], int]) -> Callable[[Context, Any], float | None]:
+def _rounding(function: Callable[[float], int]) -> Callable[[Context, XPathValue], float | None]:
     return lambda context, value: float(function(n)) if math.isfinite(n := _to_number(value, context)) else None
 
 
 #: name -> (the allowed numbers of arguments, the function of the context and the arguments)
-FUNCTIONS: dict[str, tuple[tuple[int, ...], Callable[..., Any]]] = {
+FUNCTIONS: dict[str, tuple[tuple[int, ...], Callable[..., XPathValue]]] = {
     "true": ((0,), lambda _: True),
     "false": ((0,), lambda _: False),
     "position": ((0,), lambda context: context.position),

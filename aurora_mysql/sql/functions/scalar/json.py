@@ -6,12 +6,12 @@ import json
 from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import partial, reduce
-from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundCast
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
@@ -41,14 +41,18 @@ JSON_STRING = SqlType("string", collation="utf8mb4_bin", coercible=True)
 _document_function = partial(builtin, returns=types.JSON, handles_null=True)
 
 
-def _load_value(value: str | None) -> Any:
+def _load_value(value: str | None) -> JsonNode:
     return None if value is None else loads(value)
 
 
-def _sort_keys(value: Any) -> Any:
+def _key_order(key: str) -> tuple[int, bytes]:
+    return len(encoded := key.encode()), encoded
+
+
+def _sort_keys(value: JsonNode) -> JsonNode:
     """Order the members of all objects as MySQL does: by the length of the key, then by its bytes."""
     if isinstance(value, dict):
-        return {key: _sort_keys(value[key]) for key in sorted(value, key=lambda key: (len(key.encode()), key.encode()))}
+        return {key: _sort_keys(value[key]) for key in sorted(value, key=_key_order)}
     return [_sort_keys(item) for item in value] if isinstance(value, list) else value
 
 
@@ -129,7 +133,7 @@ def _fails(document: str, path: str) -> bool:
     return matches is None or len(matches) > 1
 
 
-def _find_in_text(document: str, path: str) -> list[object] | None:
+def _find_in_text(document: str, path: str) -> list[JsonNode] | None:
     """Return the matches of the path, or None for an invalid document."""
     try:
         return find(parse_json(document), path)
@@ -164,7 +168,7 @@ def json_depth(document: str) -> int:
     return _depth(parse_argument(document, 1, "json_depth"))
 
 
-def _depth(value: Any) -> int:
+def _depth(value: JsonNode) -> int:
     children = value.values() if isinstance(value, dict) else value if isinstance(value, list) else []
     return 1 + max(map(_depth, children), default=0)
 
@@ -172,7 +176,7 @@ def _depth(value: Any) -> int:
 @builtin("json_keys", args=(STRING, STRING), returns=types.JSON)
 def json_keys(document: str, path: str = "$") -> str | None:
     matches = find(parse_argument(document, 1, "json_keys"), path)
-    return dump_json(list(_sort_keys(matches[0]))) if matches and isinstance(matches[0], dict) else None
+    return dump_json(sorted(matches[0], key=_key_order)) if matches and isinstance(matches[0], dict) else None
 
 
 _TYPE_NAMES = {
@@ -194,7 +198,7 @@ def json_pretty(document: str) -> str:
     return strip_tags(_indent(_sort_keys(parse_argument(document, 1, "json_pretty")), "\n"))
 
 
-def _indent(value: Any, newline: str) -> str:
+def _indent(value: JsonNode, newline: str) -> str:
     if not value or not isinstance(value, dict | list):
         return dump_json(value)
     inner = newline + "  "
@@ -204,13 +208,13 @@ def _indent(value: Any, newline: str) -> str:
     return "{" + ",".join(members) + newline + "}"
 
 
-def _is_equal(first: Any, second: Any) -> bool:
+def _is_equal(first: JsonNode, second: JsonNode) -> bool:
     if type(first) is type(second) and type(first) in (str, int):
         return bool(first == second)
     return compare(first, second) == 0
 
 
-def _contains(target: Any, candidate: Any) -> bool:
+def _contains(target: JsonNode, candidate: JsonNode) -> bool:
     if isinstance(target, list):
         return all(
             any(_contains(item, wanted) for item in target if isinstance(item, list) or not isinstance(wanted, list))
@@ -261,13 +265,13 @@ def json_overlaps(left: str, right: str) -> bool:
     if isinstance(first, dict) and isinstance(second, dict):
         return any(key in second and _is_equal(second[key], value) for key, value in first.items())
     # Equal values have equal sort keys, so only those with the same key need an exact comparison.
-    by_key: dict[bytes, list[Any]] = {}
+    by_key: dict[bytes, list[JsonNode]] = {}
     for item in _as_array(second):
         by_key.setdefault(order_key(item), []).append(item)
     return any(_is_equal(item, other) for item in _as_array(first) for other in by_key.get(order_key(item), ()))
 
 
-def _as_array(value: Any) -> list[Any]:
+def _as_array(value: JsonNode) -> list[JsonNode]:
     return value if isinstance(value, list) else [value]
 
 
@@ -284,7 +288,7 @@ def json_search(
     searched = {prefix for path in paths for prefix in expand_path(root, parse_path(str(path)))} if paths else {"$"}
     matches: list[str] = []
 
-    def visit(value: Any, path: str, is_searched: bool) -> None:
+    def visit(value: JsonNode, path: str, is_searched: bool) -> None:
         is_searched = is_searched or path in searched
         if isinstance(value, dict):
             for key, child in value.items():
@@ -299,7 +303,7 @@ def json_search(
     return dump_json(matches if wants_all and len(matches) > 1 else matches[0]) if matches else None
 
 
-def _modifier(name: str, modify: Callable[[Any, str, Any], Any]) -> None:
+def _modifier(name: str, modify: Callable[[JsonNode, str, JsonNode], JsonNode]) -> None:
     """Register a function of a document and pairs of a path and a value. `modify` returns the new root for one pair."""
 
     @_document_function(name, args=(DOCUMENT,), rest=(STRING, JSON_VALUE), min_args=3)
@@ -312,12 +316,12 @@ def _modifier(name: str, modify: Callable[[Any, str, Any], Any]) -> None:
         return dump_json(root)
 
 
-def _array_append(root: Any, path: str, value: Any) -> Any:
+def _array_append(root: JsonNode, path: str, value: JsonNode) -> JsonNode:
     matches = find(root, path)
     return assign(root, path, [*_as_array(matches[0]), value], create=False, replace=True) if matches else root
 
 
-def _array_insert(root: Any, path: str, value: Any) -> Any:
+def _array_insert(root: JsonNode, path: str, value: JsonNode) -> JsonNode:
     steps = parse_simple_path(path)
     if not steps or not isinstance(steps[-1], int):
         raise mysql_error(3165)
@@ -343,14 +347,14 @@ def json_remove(document: str, *paths: str) -> str:
             raise mysql_error(3153)
         steps = resolve_steps(root, steps)
         for parent in value_at(root, steps[:-1]) if steps else ():
-            if isinstance(parent, dict):
+            if isinstance(parent, dict) and isinstance(steps[-1], str):
                 parent.pop(steps[-1], None)
             elif isinstance(parent, list) and isinstance(steps[-1], int) and -len(parent) <= steps[-1] < len(parent):
                 del parent[steps[-1]]
     return dump_json(root)
 
 
-def _merge(first: Any, second: Any) -> Any:
+def _merge(first: JsonNode, second: JsonNode) -> JsonNode:
     if isinstance(first, dict) and isinstance(second, dict):
         return first | {key: _merge(first[key], value) if key in first else value for key, value in second.items()}
     return [*_as_array(first), *_as_array(second)]
@@ -364,7 +368,7 @@ def json_merge_preserve(*documents: str) -> str:
     return dump_json(reduce(_merge, roots))
 
 
-def _patch(target: Any, patch: Any) -> Any:
+def _patch(target: JsonNode, patch: JsonNode) -> JsonNode:
     if not isinstance(patch, dict):
         return patch
     result = dict(target) if isinstance(target, dict) else {}

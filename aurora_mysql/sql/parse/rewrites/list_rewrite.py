@@ -19,10 +19,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF, read_literal_list
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Value
 
 #: The minimum length of a run that is collapsed.
 LIST_THRESHOLD = 1_000
@@ -42,9 +42,9 @@ _BEFORE_CONDITION = frozenset(("WHERE", "(", "ON", "HAVING"))
 _ENDS = ("", ")", "OR", "GROUP", "ORDER", "LIMIT", "HAVING", "FOR", "LOCK", "UNION", "THEN")
 _AFTER_CONDITION = {"OR": frozenset(_ENDS), "AND": frozenset((*_ENDS, "XOR", "AND"))}
 
-Literals = dict[int, tuple[str, Any]]
+Literals = dict[int, tuple[str, Value]]
 #: A token's text, or a literal's (kind, value).
-Replacement = str | tuple[str, Any]
+Replacement = str | tuple[str, Value]
 
 
 def collapse_lists(statement: Statement, end: int | None = None) -> tuple[list[str], Literals]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.result import Value
@@ -21,7 +20,7 @@ _HEXADECIMAL = re.compile(r"[xX]'([0-9A-Fa-f]*)'|0x([0-9A-Fa-f]+)")
 
 
 def read_literal_list(
-    tokens: Sequence[str], literals: Mapping[int, tuple[str, Any]], index: int
+    tokens: Sequence[str], literals: Mapping[int, tuple[str, Value]], index: int
 ) -> tuple[list[Value], int]:
     """Return the values of the list at `index` and the index of its ``)``. Return no values if any is not a literal."""
     values: list[Value] = []
@@ -41,7 +40,7 @@ def read_literal_list(
 
 
 def _read_literal(
-    tokens: Sequence[str], literals: Mapping[int, tuple[str, Any]], index: int
+    tokens: Sequence[str], literals: Mapping[int, tuple[str, Value]], index: int
 ) -> tuple[Value, int] | None:
     """Return the literal value at `index` and the index after it, or None."""
     token = tokens[index]

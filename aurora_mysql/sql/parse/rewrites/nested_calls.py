@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from typing import Any
 
 from aurora_mysql.sql.parse.rewrites.depth_check import MAX_LEVELS
 from aurora_mysql.sql.parse.rewrites.list_rewrite import Literals, Replacement, TokenRewriter
@@ -151,7 +150,7 @@ class _Folder:
         if indexes[0] not in self._literals:
             return self._tokens[indexes[0]]
         kind, value = self._literals[indexes[0]]
-        values: tuple[Any, ...] = tuple([self._literals[index][1] for index in indexes])
+        values = tuple([self._literals[index][1] for index in indexes])
         return (kind, value) if values.count(value) == len(values) else (f"*{kind}", values)
 
 

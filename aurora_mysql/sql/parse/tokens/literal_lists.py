@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 #: Shorter lists are tokenized normally.
 BULK_READ_THRESHOLD = 1_000
@@ -20,13 +19,13 @@ _COMMA = re.compile(r"\s*,\s*")
 _END = re.compile(r"\s*\)")
 
 
-def try_read_list(sql: str, offset: int) -> tuple[str, tuple[Any, ...], int] | None:
+def try_read_list(sql: str, offset: int) -> tuple[str, tuple[int | str, ...], int] | None:
     """Read a long list of only integers or only strings without escapes, from `offset` to a closing parenthesis.
 
     Return its kind, values and end offset, or None for any other list.
     """
     kind = "s" if sql[offset] == "'" else "i"
-    run, values = _RUNS[kind], []
+    run, values = _RUNS[kind], list[int | str]()
     while (part := run.match(sql, offset)) is not None:
         text = part.group()
         if kind == "i":

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager
-from typing import Any
 
-from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.model import CatalogDelta, VariableValue
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
@@ -15,7 +14,11 @@ from aurora_mysql.sql.context.variables.variable_definitions import SERVER_MODES
 
 
 async def persist_variables(
-    services: InstanceServices, ctx: SessionContext, values: Mapping[str, Any], *, transient: Collection[str] = ()
+    services: InstanceServices,
+    ctx: SessionContext,
+    values: Mapping[str, VariableValue],
+    *,
+    transient: Collection[str] = (),
 ) -> None:
     """Store validated global values, which take effect on this instance before this returns. None removes a value.
 

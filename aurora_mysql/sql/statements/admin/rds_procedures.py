@@ -81,7 +81,9 @@ async def _evaluate_integer(name: str, text: str, plan_ctx: PlanContext, ctx: Se
     """Evaluate the only argument of a procedure, and convert it to the parameter's type."""
     (parameter,) = routine_program(RDS_PROCEDURES[name]).parameters
     value = await evaluate(text, plan_ctx.services, ctx)
-    return None if value is None else int(value_converter(parameter.name, parameter.type, ctx)(value, 1, ctx.warn))
+    if value is None:
+        return None
+    return int(to_text(value_converter(parameter.name, parameter.type, ctx)(value, 1, ctx.warn)))
 
 
 def _plan_kill(name: str, arguments: list[str], plan_ctx: PlanContext) -> Plan:

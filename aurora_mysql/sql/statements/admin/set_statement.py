@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
+from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -76,7 +77,7 @@ class SetPlan:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Evaluate and check all values, then assign them from left to right. The steps that can fail come first."""
         services = self._services
-        pairs: list[tuple[_Assignment, Any]] = []
+        pairs: list[tuple[_Assignment, Value]] = []
         computed = iter(await _evaluate_all([item.text for item in self._settings if item.text], services, ctx, tx))
         for setting in self._settings:
             value = next(computed) if setting.text else setting.get_constant(params)
@@ -94,7 +95,7 @@ class SetPlan:
         return Ok()
 
     def _check_all(
-        self, ctx: SessionContext, pairs: Sequence[tuple[_Assignment, Any]]
+        self, ctx: SessionContext, pairs: Sequence[tuple[_Assignment, Value]]
     ) -> list[tuple[_Assignment, Any]]:
         """Return the assignments with their validated values. Their warnings are left to :meth:`_assign`."""
         warning_count = len(ctx.warnings)
@@ -102,7 +103,7 @@ class SetPlan:
         del ctx.warnings[warning_count:]
         return checked
 
-    def _check(self, ctx: SessionContext, setting: _Assignment, value: Any) -> Any:
+    def _check(self, ctx: SessionContext, setting: _Assignment, value: Value) -> Any:
         if setting.kind == "user":
             return value
         if setting.kind in ("names", "charset"):
@@ -112,7 +113,7 @@ class SetPlan:
         if setting.is_persisted:
             values = self._services.variables.validate_persisted(setting.name, value, ctx)
             if setting.name == "mandatory_roles":
-                check_mandatory(self._services.engine.catalog, values[setting.name])
+                check_mandatory(self._services.engine.catalog, to_text(values[setting.name] or ""))
                 return {setting.name: values[setting.name] or None}
             return values
         scope = "global" if setting.kind == "global" else "session"
@@ -124,7 +125,7 @@ class SetPlan:
     async def _store(self, ctx: SessionContext, checked: Sequence[tuple[_Assignment, Any]]) -> None:
         """Commit the values that are kept in the volume."""
         services = self._services
-        persisted: dict[str, Any] = {}
+        persisted: dict[str, VariableValue] = {}
         transient: set[str] = set()
         for setting, value in checked:
             if services.replica is not None and self._sets_purged(setting):
@@ -140,7 +141,7 @@ class SetPlan:
         if "log_bin" in persisted and services.binlog is not None:
             await services.binlog.apply_setting(ctx)
 
-    def _assign(self, ctx: SessionContext, setting: _Assignment, value: Any) -> None:
+    def _assign(self, ctx: SessionContext, setting: _Assignment, value: Value) -> None:
         variables = self._services.variables
         if setting.kind == "user":
             if len(setting.name) > _MAX_NAME_CHARS or setting.name.endswith(" "):
@@ -322,7 +323,7 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 async def _evaluate_all(
     texts: Sequence[str], services: InstanceServices, ctx: SessionContext, tx: Transaction | None
-) -> list[Any]:
+) -> list[Value]:
     """Return the values of expressions. If several have subqueries, one query computes all from one snapshot."""
     with_subqueries = sum(_SUBQUERY.search(text) is not None for text in texts)
     # Assignments within expressions rely on being evaluated one after the other.
@@ -333,7 +334,7 @@ async def _evaluate_all(
 
 async def _fetch_values(
     query: Statement, services: InstanceServices, ctx: SessionContext, tx: Transaction | None
-) -> list[Any]:
+) -> list[Value]:
     assert services.run_inner is not None
     wire_format, ctx.wire_format = ctx.wire_format, ""
     try:
@@ -348,7 +349,7 @@ async def _query_for(text: str, ctx: SessionContext) -> Statement:
     return await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
 
 
-async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Any:
+async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Value:
     """Evaluate a scalar expression as ``SELECT <text>``, with the session's privileges. It runs in the session's
     transaction or in one that is committed, because stored functions may write."""
     return drop_collation(await _evaluate(text, services, ctx, None))

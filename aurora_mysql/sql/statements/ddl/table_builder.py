@@ -38,6 +38,7 @@ from aurora_mysql.sql.parse.ddl.stored_expressions import (
     strip_qualifiers,
 )
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.ddl.expression_checks import check_builtin_calls, check_deterministic, check_generated
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.spatial_indexes import check_spatial_indexes, is_spatial_key
@@ -159,7 +160,7 @@ def _normalize_default(column: Column, text: str, zone: dt.tzinfo) -> str:
     try:
         # `refuse_zero_defaults` checks zero dates, and only for the columns that a statement defines.
         convert = converter(column, strict=True, zone=zone, dates=ANY_DATE)
-        stored = convert(value, 1, lambda level, errno, message: problems.append(errno))
+        stored: Value = convert(value, 1, lambda level, errno, message: problems.append(errno))
     except MySQLError as error:
         raise mysql_error(1067, column.name) from error
     if problems and column.type.name in ("char", "varchar"):

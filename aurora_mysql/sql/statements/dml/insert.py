@@ -109,7 +109,7 @@ def _adapt_to_column(node: exp.Expression, column: Column) -> exp.Expression:
     return node if isinstance(node, exp.Literal) else for_column(node, column)
 
 
-def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) -> Any:
+def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) -> int | RowExpression | None:
     if isinstance(node, exp.Literal) and node.meta.get("param") is not None:
         return int(node.meta["param"])
     return None if is_default(node) else RowExpression(node, table, plan_ctx)
@@ -156,7 +156,7 @@ class InsertPlan:
         self.columns: list[ResultColumn] | None = None
         self.targets = columns
         self.replace, self.ignore = replace, ignore
-        self.rows: list[list[Any]] = []
+        self.rows: list[list[int | RowExpression | None]] = []
         #: Set if `rows` stand for those of `ScannedInsert` or of a folded statement.
         self.sample: Sample | None = None
         #: The codec of the client's strings for binary columns, unless it is UTF-8, by their parameter indexes.

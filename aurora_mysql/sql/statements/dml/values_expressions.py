@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -88,7 +87,7 @@ class ValuesEvaluator:
         assert compute is not None
         if source.is_statement_constant and not source.literals:
             return [compute((), (), ctx)] * len(rows)
-        values: list[Any] = []
+        values: list[Value] = []
         for start in range(0, len(rows), _YIELD_CHECK_ROWS):
             if time_slice.is_over():
                 await time_slice.yield_now()

@@ -32,7 +32,7 @@ def _build_signal(message: str) -> MySQLError:
     return MySQLError(1644, "45000", message)
 
 
-async def _set_source(control: ReplicaControl, ctx: SessionContext, **options: Any) -> None:
+async def _set_source(control: ReplicaControl, ctx: SessionContext, **options: int | str) -> None:
     await control.change(ctx, partial(change_source, options=options))
 
 
@@ -114,7 +114,7 @@ _DEFINITIONS: dict[str, tuple[_Body, Sequence[str]]] = {
 
 
 def _plan_call(name: str, body: _Body, parameters: Sequence[str], arguments: list[str], plan_ctx: PlanContext) -> Plan:
-    async def read_argument(ctx: SessionContext, parameter: str, text: str) -> Any:
+    async def read_argument(ctx: SessionContext, parameter: str, text: str) -> int | str:
         invalid = mysql_error(1210, f"mysql.{name} ({parameter})")
         try:
             value = await evaluate(text, plan_ctx.services, ctx)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -23,6 +23,8 @@ from aurora_mysql.sql.statements.replication.replica_changes import (
 from aurora_mysql.sql.statements.replication.replica_status import plan_status
 
 _ADMIN = "REPLICATION_SLAVE_ADMIN"
+_T = TypeVar("_T")
+#: The type of the value depends on the field that receives it.
 _Parser = Callable[[TokenCursor], Any]
 
 
@@ -37,7 +39,7 @@ def _parse_seconds(cur: TokenCursor) -> float:
     return float(cur.next().text)
 
 
-def _parse_items(parse_item: _Parser, cur: TokenCursor) -> tuple[Any, ...]:
+def _parse_items(parse_item: Callable[[TokenCursor], _T], cur: TokenCursor) -> tuple[_T, ...]:
     return tuple(parse_enclosed_list(cur, lambda: parse_item(cur), allow_empty=True))
 
 
@@ -67,7 +69,7 @@ _FIXED_OPTIONS = {
 }  # fmt: skip
 
 
-def _parse_option(cur: TokenCursor, options: dict[str, Any]) -> None:
+def _parse_option(cur: TokenCursor, options: dict[str, object]) -> None:
     token = cur.peek()
     name = "" if token is None else token.upper.replace("MASTER_", "SOURCE_")
     if name not in _OPTIONS and name not in _FIXED_OPTIONS:
@@ -82,7 +84,7 @@ def _parse_option(cur: TokenCursor, options: dict[str, Any]) -> None:
 
 
 def _parse_options(cur: TokenCursor) -> dict[str, Any]:
-    options: dict[str, Any] = {}
+    options: dict[str, object] = {}
     cur.parse_list(lambda: _parse_option(cur, options))
     return options
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Literal
+from typing import Literal
 
 from sqlglot import exp
 
@@ -23,6 +23,7 @@ from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import BoundStatement, compile_target_rows
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.lower.rows.attempt import Found
@@ -130,7 +131,7 @@ async def lock_rows(
     ctx: SessionContext,
     tx: Transaction,
     params: Sequence[Value],
-    services: Any,
+    services: InstanceServices,
     limit: int | None = None,
 ) -> list[set[KeyValues]]:
     """Lock the rows that `rows` finds, repeating until no new ones appear.

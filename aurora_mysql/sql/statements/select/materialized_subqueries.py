@@ -13,7 +13,6 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import takewhile
-from typing import Any
 
 from sqlglot import exp
 
@@ -23,6 +22,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.compiler.queries import describe_query
@@ -72,13 +72,13 @@ class FilledTable:
         self.single = single
         #: The row executor may read the rows too.
         self.has_row_form = False
-        self.current_rows: list[tuple[Any, ...]] = []
+        self.current_rows: list[Row] = []
 
     def __deepcopy__(self, memo: object) -> FilledTable:
         """Share one instance among all copies of the statement's tree."""
         return self
 
-    def rows(self, ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+    def rows(self, ctx: SessionContext, services: InstanceServices) -> list[Row]:
         return self.current_rows
 
     def make_query(self) -> exp.Select:
@@ -267,8 +267,8 @@ def list_visible_ctes(select: exp.Select) -> exp.With | None:
     """Return a WITH clause with copies of all CTEs that `select` can name, or None if there are none."""
     ctes: list[exp.Expression] = []
     is_recursive = False
-    child: exp.Expression | None = None
-    node: Any = select
+    child: exp.Expr | None = None
+    node: exp.Expr | None = select
     while node is not None:
         with_ = node if isinstance(node, exp.With) else node.args.get("with_")
         if with_ is not None and with_ is not child:

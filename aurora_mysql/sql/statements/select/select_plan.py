@@ -26,7 +26,7 @@ from aurora_mysql.engine.transaction.queries import (
 from aurora_mysql.engine.transaction.read_view import begins_with_newest, sees_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
-from aurora_mysql.redo.record import KeyValues
+from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery, TargetQuery
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import sleep
@@ -55,7 +55,7 @@ from aurora_mysql.util.closing_stream import ClosingStream
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
 
-_Batch = TypeVar("_Batch", list[Any], EncodedRows)
+_Batch = TypeVar("_Batch", list[Row], EncodedRows)
 
 #: Fetching a result as Arrow batches pays off from this number of rows on.
 ENCODING_THRESHOLD_ROWS = 10_000
@@ -402,7 +402,7 @@ class SelectPlan:
             rows = self._only_locked(rows, len(self.columns or ()), locked)
         return self.finish(rows, ctx, params)
 
-    def finish(self, rows: list[Any], ctx: SessionContext, params: Sequence[Value]) -> Result:
+    def finish(self, rows: list[Row], ctx: SessionContext, params: Sequence[Value]) -> Result:
         """Apply the clauses that follow the query: a LIMIT that is not a part of it, and INTO."""
         columns, total = self.columns or [], len(rows)
         self.last_rows = total
@@ -412,7 +412,7 @@ class SelectPlan:
         ctx.found_rows = total if self.count_all else len(rows)
         return store_into(self.into, rows, columns, ctx) if self.into else ResultSet(columns, rows)
 
-    async def _read_all(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Any]:
+    async def _read_all(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Row]:
         select, latest = self.select, self.latest
         if (found := await try_run(select.program, ctx, tx, params, latest=latest)) is not None:
             return found.rows
@@ -424,7 +424,7 @@ class SelectPlan:
             raise stale
         return fetched.rows
 
-    def _only_locked(self, rows: list[Any], width: int, locked: list[set[KeyValues]]) -> list[Any]:
+    def _only_locked(self, rows: list[Row], width: int, locked: list[set[KeyValues]]) -> list[Row]:
         """For SKIP LOCKED, keep the rows whose hidden key columns are all locked by this transaction."""
         assert self.locked_rows is not None
         locked_rows = []
@@ -442,10 +442,10 @@ class SelectPlan:
 
 async def _fetch_if_small(
     start: Callable[[list[Value]], Awaitable[QueryStream]], values: list[Value]
-) -> list[tuple[Any, ...]] | None:
+) -> list[Row] | None:
     """Run a query to completion. Return its rows, or None if they fill a batch or more."""
     stream = await start(values)
-    fetched: list[tuple[Any, ...]] | None = []
+    fetched: list[Row] | None = []
     async for batch in stream:
         fetched = None if fetched is None or fetched or len(batch) == STREAM_BATCH_ROWS else batch
     return fetched

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.redo.record import KeyValues
+from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import to_session_time
@@ -31,7 +31,7 @@ class LockedKeys(FilledTable):
         super().__init__([(table.columns[at].name, table.columns[at].type) for at in table.key_positions])
         self.keys: Collection[KeyValues] = ()
 
-    def rows(self, ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+    def rows(self, ctx: SessionContext, services: InstanceServices) -> list[Row]:
         """Return the keys as the query sees its columns: a TIMESTAMP in the session's time zone."""
         zoned = [kind.name == "timestamp" for _, kind in self.columns]
         if not any(zoned):

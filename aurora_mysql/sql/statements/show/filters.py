@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any
 
 from sqlglot import exp
 
@@ -20,6 +19,7 @@ from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import to_literal
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.type_rules.truth import is_true
 from aurora_mysql.sql.udf.like import LikePattern
@@ -88,5 +88,5 @@ def _rewrite_token(token: Token, positions: dict[str, int], *, is_call: bool) ->
     return f"`#{position}`" if is_name and position is not None else token.text
 
 
-def _to_stored(value: Any, is_text: bool) -> Any:
+def _to_stored(value: Value, is_text: bool) -> Value:
     return str(value) if is_text and not isinstance(value, str | None) else value

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Iterator
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import ColumnType
@@ -164,7 +163,7 @@ def trigger_rows(database: str, ctx: SessionContext, services: InstanceServices)
 # --- information_schema ----------------------------------------------------------------------------------------
 
 
-def _type_columns(column_type: ColumnType | None) -> tuple[Any, ...]:
+def _type_columns(column_type: ColumnType | None) -> tuple[str | int | None, ...]:
     """Return the columns that describe a type, from DATA_TYPE to DTD_IDENTIFIER."""
     if column_type is None:
         return ("", None, None, None, None, None, None, None, None)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import datetime as dt
-from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import check_can_see_sessions
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
@@ -43,7 +43,7 @@ def columns_of(*columns: Heading) -> list[tuple[str, ColumnType]]:
     return [(c, text()) if isinstance(c, str) else c for c in columns]
 
 
-def no_rows(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def no_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return []
 
 
@@ -54,7 +54,7 @@ def empty(*columns: Heading) -> SystemTable:
 def require_process_privilege(relation: SystemTable) -> SystemTable:
     """Wrap a system table so that reading it raises 1227 unless the user may see other sessions."""
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         check_can_see_sessions(services.engine.catalog, ctx)
         return relation.rows(ctx, services)
 

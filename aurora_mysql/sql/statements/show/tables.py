@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import Column, ColumnType, Table, View
@@ -251,7 +250,7 @@ def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         parts = statistics_rows(resolved, TableSizes(services), lambda name: is_temporary or may_see_column(name))
         return [(resolved.name, *part) for part in parts]
 
-    columns: list[Any] = [
+    columns: list[Heading] = [
         "Table", ("Non_unique", ColumnType("int")), "Key_name", ("Seq_in_index", bigint()), "Column_name", "Collation",
         ("Cardinality", bigint(False)), ("Sub_part", bigint(False)), "Packed", "Null", "Index_type", "Comment",
         ("Index_comment", text(1024)), "Visible", ("Expression", longtext()),

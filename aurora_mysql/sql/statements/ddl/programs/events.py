@@ -6,7 +6,7 @@ import dataclasses
 import time
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypedDict
 
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.stored_programs import Event
@@ -138,7 +138,18 @@ async def _evaluate_time_us(run: DdlRun, source: str, clause: str) -> int:
     return int(timestamp.replace(tzinfo=tz).timestamp()) * 1_000_000
 
 
-async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> dict[str, Any]:
+class _Schedule(TypedDict, total=False):
+    """The fields of an `Event` that its schedule clause sets."""
+
+    at_us: int
+    interval_value: str
+    interval_unit: str
+    starts_us: int
+    ends_us: int
+    time_zone: str
+
+
+async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> _Schedule:
     """Evaluate the schedule clause into fields of the event. Raises 1235, 1525, 1542, 1543."""
     time_zone = run.ctx.settings.time_zone
     if spec.at:
@@ -197,7 +208,7 @@ async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer
 
 
 async def _store_altered(
-    run: DdlRun, key: tuple[str, str], spec: EventSpec, definer: str, schedule: dict[str, Any], now_us: int
+    run: DdlRun, key: tuple[str, str], spec: EventSpec, definer: str, schedule: _Schedule, now_us: int
 ) -> Result:
     schema, name = run.get_writable_schema(key[0]).name, key[1]
     catalog = run.engine.catalog

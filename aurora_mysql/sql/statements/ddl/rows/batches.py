@@ -7,7 +7,7 @@ import datetime as dt
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import duckdb
 import pyarrow as pa
@@ -15,8 +15,9 @@ import pyarrow.compute as pc
 
 from aurora_mysql.catalog.duckdb_schema import key_column_name, quote
 from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
-from aurora_mysql.catalog.values.zero_date import FIRST_DAY, LAST_DAY, decode_day_number
+from aurora_mysql.catalog.values.zero_date import FIRST_DAY, LAST_DAY, ZeroDate, decode_day_number
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
@@ -100,33 +101,33 @@ def to_logged_rows(table: Table, batch: pa.Table) -> Sequence[Row]:
     return ColumnRows(batch)
 
 
-def to_values(column: Column, array: Any) -> list[Any]:
+def to_values(column: Column, array: pa.Array) -> list[StorageValue]:
     """Return the storage values of one column."""
     if is_wide(column.type):
         return [None if text is None else from_bignum(text) for text in array.to_pylist()]
     if _has_zero_dates(array):
         decode = _decode_date if array.type == pa.date32() else _decode_datetime
         return [None if number is None else decode(number) for number in _to_numbers(array).to_pylist()]
-    values: list[Any] = array.to_pylist()
+    values: list[StorageValue] = array.to_pylist()
     return values
 
 
-def _to_numbers(dates: Any) -> Any:
+def _to_numbers(dates: pa.Array) -> pa.Array:
     return dates.cast(pa.int32() if dates.type == pa.date32() else pa.int64())
 
 
-def _has_zero_dates(array: Any) -> bool:
+def _has_zero_dates(array: pa.Array) -> bool:
     if array.type not in (pa.date32(), pa.timestamp("us")) or array.null_count == len(array):
         return False
     bounds, unit = pc.min_max(_to_numbers(array)).as_py(), 1 if array.type == pa.date32() else _DAY_US
     return bool(bounds["min"] // unit < FIRST_DAY or bounds["max"] // unit > LAST_DAY)
 
 
-def _decode_date(day: int) -> Any:
+def _decode_date(day: int) -> dt.date | ZeroDate:
     return _EPOCH.date() + dt.timedelta(day) if FIRST_DAY <= day <= LAST_DAY else decode_day_number(day)
 
 
-def _decode_datetime(time_us: int) -> Any:
+def _decode_datetime(time_us: int) -> dt.datetime | ZeroDate:
     day, clock_us = divmod(time_us, _DAY_US)
     is_real = FIRST_DAY <= day <= LAST_DAY
     return _EPOCH + dt.timedelta(day, microseconds=clock_us) if is_real else decode_day_number(day, clock_us)

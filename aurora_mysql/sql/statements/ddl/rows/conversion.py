@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -19,8 +18,9 @@ from aurora_mysql.catalog.type_names import GEOMETRY_TYPES, INTEGER_BITS
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import is_wide
-from aurora_mysql.catalog.values.zero_date import ANY_DATE
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_range, arrow_type
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -55,7 +55,7 @@ class RowConverter:
         self._run, self._old, self._altered, self._renumbers_keys = run, old, altered, renumbers_keys
         self._now = statement_time(run.ctx)
         self._first_id = compute_first_id(old, altered, run.engine.auto_increment.peek(old))
-        self._constants: dict[str, Any] = {}
+        self._constants: dict[str, StorageValue] = {}
         self.rows = self.highest = 0
 
     async def convert(self, batch: pa.Table) -> pa.Table:
@@ -86,7 +86,7 @@ class RowConverter:
             self.refuse_implicit_defaults()
         return pa.table([self._convert_column(c, batch, cursor) for c in columns], names=[c.name for c in columns])
 
-    def _convert_column(self, column: Column, batch: pa.Table, cursor: duckdb.DuckDBPyConnection) -> Any:
+    def _convert_column(self, column: Column, batch: pa.Table, cursor: duckdb.DuckDBPyConnection) -> pa.Array:
         source, kind = find_origin(column.name, self._old, self._altered), arrow_type(column.type)
         count = batch.num_rows
         if column.generated is not None:
@@ -118,8 +118,8 @@ class RowConverter:
         return array
 
     def _convert_values(
-        self, array: Any, source: Column, column: Column, cursor: duckdb.DuckDBPyConnection
-    ) -> list[Any]:
+        self, array: pa.Array, source: Column, column: Column, cursor: duckdb.DuckDBPyConnection
+    ) -> list[StorageValue]:
         run, name = self._run, quote(source.name)
         text_sql, text_type = conversion_source(source, column.type)
         stored = f'SELECT CAST(v AS {duckdb_type(source.type)}) AS {name}, n AS "row " FROM {_VALUES}'
@@ -143,7 +143,7 @@ class RowConverter:
         """Return True if NULL becomes the current time in the newly NOT NULL `column`, in every mode."""
         return column.type.name == "timestamp" and column.name not in self._altered.table.key_columns
 
-    def _refuse_nulls(self, array: Any, column: Column) -> None:
+    def _refuse_nulls(self, array: pa.Array, column: Column) -> None:
         """Raise 1138 for the NULLs of a column that becomes NOT NULL. Without strict mode, warn instead."""
         if self._run.strict or column.type.name in GEOMETRY_TYPES:
             raise mysql_error(1138)
@@ -160,7 +160,11 @@ class RowConverter:
                 raise mysql_error(1138)
             # MySQL fills a new TIMESTAMP with zeros in every mode.
             is_checked = column.type.name in ("date", "datetime") and self._run.strict
-            if is_checked and not self._run.dates.allow(zero := implicit_default(column)):
+            if (
+                is_checked
+                and isinstance(zero := implicit_default(column), ZeroDate)
+                and not self._run.dates.allow(zero)
+            ):
                 text = f"Incorrect {column.type.name} value: '{zero}' for column '{column.name}' at row 1"
                 raise MySQLError(1292, "22007", text)
 
@@ -174,13 +178,13 @@ class RowConverter:
                 growth_bytes += arrow_array([self.get_added_value(column)], arrow_type(column.type)).nbytes
         return growth_bytes
 
-    def get_added_value(self, column: Column) -> Any:
+    def get_added_value(self, column: Column) -> StorageValue:
         """Return the value that all rows have in an added column, or None if an expression computes it."""
         if column.name not in self._constants:
             self._constants[column.name] = self._compute_default(column)
         return self._constants[column.name]
 
-    def _compute_default(self, column: Column) -> Any:
+    def _compute_default(self, column: Column) -> StorageValue:
         if column.default is None:
             return None if column.nullable else implicit_default(column)
         if column.default_is_expr:
@@ -189,7 +193,7 @@ class RowConverter:
         value = -token.value if column.default.startswith("-") else token.value
         return converter(column, strict=True, zone=self._run.zone, dates=ANY_DATE)(value, 1, self._run.ctx.warn)
 
-    def _get_timestamp(self, column: Column) -> Any:
+    def _get_timestamp(self, column: Column) -> StorageValue:
         """Return the statement's time as `column` stores it. The fraction is truncated, not rounded."""
         unit = 10 ** (6 - (column.type.scale or 0))
         now = self._now.replace(microsecond=self._now.microsecond // unit * unit)
@@ -215,7 +219,7 @@ class RowConverter:
             filled.append((*row[:position], stored, *row[position + 1 :]))
         return filled
 
-    def _replace_null(self, column: Column) -> Any:
+    def _replace_null(self, column: Column) -> StorageValue:
         """Return the value to store when the default expression of `column` gives NULL. Raises 1048."""
         if column.nullable:
             return None
@@ -226,7 +230,7 @@ class RowConverter:
         return implicit_default(column)
 
 
-def _keeps_values(array: Any, source: Column, column: Column) -> bool:
+def _keeps_values(array: pa.Array, source: Column, column: Column) -> bool:
     """Return True if all values in `array` fit the new column as they are."""
     old, new = source.type, column.type
     if not values_may_change(source, replace(column, nullable=True)) and duckdb_type(old) == duckdb_type(new):
@@ -242,7 +246,7 @@ def _keeps_values(array: Any, source: Column, column: Column) -> bool:
     return old.name in _PLAIN_STRINGS and new.name in _PLAIN_STRINGS and _fits_strings(array, old, new)
 
 
-def _fits_strings(array: Any, old: ColumnType, new: ColumnType) -> bool:
+def _fits_strings(array: pa.Array, old: ColumnType, new: ColumnType) -> bool:
     if new.charset not in ("utf8mb4", "utf8mb3", "latin1", "ascii"):
         return False
     if new.charset not in ("utf8mb4", old.charset) and not pc.all(pc.string_is_ascii(array), min_count=0).as_py():

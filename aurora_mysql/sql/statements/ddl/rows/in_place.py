@@ -9,7 +9,6 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import (
     add_column_statement,
@@ -20,9 +19,11 @@ from aurora_mysql.catalog.duckdb_schema import (
     view_statement,
 )
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, HIDDEN_KEY, Column, StoredIn, Table
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import to_bignum
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.rows.classification import find_origin, values_may_change
 
@@ -65,7 +66,7 @@ def _get_physical_type(column: Column) -> tuple[str, str | None]:
 
 
 def alter_in_place(
-    old: Table, new: Table, altered: AlteredTable, get_added_value: Callable[[Column], Any]
+    old: Table, new: Table, altered: AlteredTable, get_added_value: Callable[[Column], StorageValue]
 ) -> tuple[Table, list[str]]:
     """Return `new` backed by the rows of `old`, and the applier's statements."""
     names = dict(zip((column.name for column in old.columns), old.stored_columns, strict=True))
@@ -86,7 +87,7 @@ def alter_in_place(
     return new, [*statements, view_statement(new)]
 
 
-def build_relation(old: Table, altered: AlteredTable, get_added_value: Callable[[Column], Any]) -> str:
+def build_relation(old: Table, altered: AlteredTable, get_added_value: Callable[[Column], StorageValue]) -> str:
     """Return a DuckDB relation that shows the rows of `old` as :func:`alter_in_place` would leave them."""
     items, keyed = [], collation_key_columns(altered.table)
     for column in altered.table.columns:
@@ -100,7 +101,7 @@ def build_relation(old: Table, altered: AlteredTable, get_added_value: Callable[
     return f"(SELECT {', '.join(items)} FROM vol.main.{old.physical_name} t)"
 
 
-def _format_literal(value: Any, kind: str) -> str:
+def _format_literal(value: Value, kind: str) -> str:
     """Format `value` as a DuckDB literal of type `kind`."""
     if value is None:
         return f"CAST(NULL AS {kind})"

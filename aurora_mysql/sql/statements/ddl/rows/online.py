@@ -6,7 +6,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
 
 import pyarrow as pa
 
@@ -121,7 +120,7 @@ async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     await run.engine.apply_queue.wait(run.engine.visible_lsn, ())
 
 
-def _split(rows: Sequence[Row] | pa.Table, size: int) -> Iterator[Any]:
+def _split(rows: Sequence[Row] | pa.Table, size: int) -> Iterator[Sequence[Row] | pa.Table]:
     return (rows[start : start + size] for start in range(0, len(rows), size))
 
 

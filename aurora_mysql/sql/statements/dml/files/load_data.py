@@ -6,7 +6,6 @@ import asyncio
 import dataclasses
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 import duckdb
 from sqlglot import exp
@@ -174,7 +173,7 @@ def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, 
                 depth += (token.text == "(") - (token.text == ")")
             cursor.position += 1
         source = cursor.text_between(start, cursor.position)
-        tree: Any = parse_one_mysql(f"SELECT {source}")
+        tree = parse_one_mysql(f"SELECT {source}")
         assignments.append((bind_written_column(table, name), tree.expressions[0].pop()))
         if not cursor.accept_op(","):
             return assignments
@@ -250,7 +249,7 @@ class _Loader:
         self.not_null = [(i, f) for i, f in enumerate(fields) if isinstance(f, Column) and _needs_value(f)]
         self.expressions = plan.expressions
         self.begin_file()
-        self.pending: list[list[Any]] = []
+        self.pending: list[list[Value]] = []
         self.lines_read = self.pending_bytes = 0
         #: Regular lines reach the row writer without becoming Python values.
         self.encodes_lines = self.is_direct and load.codec == "utf-8"
@@ -318,7 +317,7 @@ class _Loader:
         batch, self.pending, self.pending_bytes = self.pending, [], 0
         if not batch:
             return
-        time_slice, lines = TimeSlice(self.ctx), list[list[Any]]()
+        time_slice, lines = TimeSlice(self.ctx), list[list[Value]]()
         for row in batch:
             if time_slice.is_over():
                 await time_slice.yield_now()
@@ -331,7 +330,7 @@ class _Loader:
         else:
             await self.inserter.insert_rows([[row[index] for index in self.field_positions] for row in lines])
 
-    def _prepare_fields(self, row: list[Any]) -> list[Any]:
+    def _prepare_fields(self, row: list[Value]) -> list[Value]:
         """Return one line's values, one per declared field, and assign its user variables."""
         self.lines_read += 1
         if len(row) != self.width:
@@ -350,7 +349,7 @@ class _Loader:
                 self.ctx.user_variables[field[1:]] = value
         return row
 
-    async def _apply_set_clause(self, lines: list[list[Any]]) -> list[Sequence[Value]]:
+    async def _apply_set_clause(self, lines: list[list[Value]]) -> list[Sequence[Value]]:
         """Return the lines' converted values as columns, followed by the columns that the SET clause computes."""
         position = self.table.position
         input_rows, time_slice = list[tuple[Value, ...]](), TimeSlice(self.ctx)
@@ -373,7 +372,7 @@ class _Loader:
             columns.append([DEFAULT] * len(lines) if expression is None else computed.pop(0))
         return columns
 
-    def _build_input_row(self, row: list[Any], number: int) -> tuple[Value, ...]:
+    def _build_input_row(self, row: list[Value], number: int) -> tuple[Value, ...]:
         """Build the SET clause's input row for line `number`: the table's columns, then the variables."""
         inserter, position = self.inserter, self.table.position
         values: list[Value] = [None] * len(inserter.writer.columns)
@@ -383,7 +382,7 @@ class _Loader:
                 values[at] = inserter.converters[at](value, number, self.ctx.warn)
         return (*values, *(value for field, value in zip(self.load.fields, row, strict=True) if isinstance(field, str)))
 
-    def _fit_field_count(self, row: list[Any]) -> list[Any]:
+    def _fit_field_count(self, row: list[Value]) -> list[Value]:
         """Pad or truncate a line with the wrong number of fields, and report 1261 or 1262."""
         if len(row) > self.width:
             if row[self.width :] != [""]:

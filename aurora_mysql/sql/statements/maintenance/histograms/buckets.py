@@ -6,12 +6,13 @@ import asyncio
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, INTEGER_BITS
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.admin.internal_query import fetch_internal_rows
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 
@@ -49,7 +50,7 @@ def find_data_type(kind: ColumnType) -> str | None:
 
 async def compute_histogram(
     run: DdlRun, table: Table, column: Column, data_type: str, bucket_count: int
-) -> dict[str, Any]:
+) -> dict[str, JsonNode]:
     value, show = _COUNTED.get(data_type, "{}").format(backtick(column.name)), _SHOWN.get(data_type, "{}").format
     counts = f"SELECT {value} AS v, COUNT(*) AS n FROM {backtick(table.database)}.{backtick(table.name)} GROUP BY 1"
     sql = f"""
@@ -66,13 +67,13 @@ async def compute_histogram(
     }
 
 
-def _fill_buckets(rows: Sequence[Sequence[Any]], bucket_count: int) -> dict[str, Any]:
+def _fill_buckets(rows: Sequence[Sequence[Value]], bucket_count: int) -> dict[str, JsonNode]:
     """Distribute ranges, each with its lowest and highest value and its numbers of rows and of distinct values."""
     total = sum(row[2] for row in rows)
     ranges = [row for row in rows if row[3]]
     sums = [0, *accumulate(row[2] for row in ranges)]
     is_singleton = len(ranges) <= bucket_count
-    buckets = []
+    buckets: list[JsonNode] = []
     for start, end in pairwise(_choose_bounds(sums, min(bucket_count, len(ranges)))):
         low, high, frequency = ranges[start][0], ranges[end - 1][1], sums[end] / total
         distinct = sum(row[3] for row in ranges[start:end])

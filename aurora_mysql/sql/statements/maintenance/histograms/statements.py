@@ -6,11 +6,11 @@ import asyncio
 import datetime as dt
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, with_histograms
 from aurora_mysql.catalog.model import CatalogDelta, Column, Table
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -124,7 +124,7 @@ async def _build_histogram(run: DdlRun, table: Table, column: Column, request: _
     return dump_json(histogram | {"last-updated": f"{dt.datetime.now(dt.UTC):%Y-%m-%d %H:%M:%S.%f}"})
 
 
-def _parse_histogram(text: str, table: Table, column: Column, data_type: str) -> dict[str, Any]:
+def _parse_histogram(text: str, table: Table, column: Column, data_type: str) -> dict[str, JsonNode]:
     try:
         data = parse_json(text)
     except JsonError as error:

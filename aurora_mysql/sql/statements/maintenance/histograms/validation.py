@@ -12,6 +12,7 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
+from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.sql.statements.maintenance.histograms.buckets import MAX_BUCKETS, STRING_PREFIX
 
 _NUMBER = (int, float, Decimal)
@@ -41,7 +42,7 @@ def _require(condition: bool, message: str) -> None:
         raise HistogramError(message)
 
 
-def _require_type(value: Any, path: str, *types: type) -> None:
+def _require_type(value: JsonNode, path: str, *types: type) -> None:
     _require(type(value) in types, f"Wrong attribute type at '{path}'.")
 
 
@@ -50,7 +51,7 @@ def _require_fraction(value: Any, path: str, name: str = "frequency") -> None:
     _require(0 <= value <= 1, f"The {name} must be greater than or equal to 0 and less than or equal to 1 at '{path}'.")
 
 
-def validate_histogram(data: dict[str, Any], kind: ColumnType, data_type: str) -> dict[str, Any]:
+def validate_histogram(data: dict[str, Any], kind: ColumnType, data_type: str) -> dict[str, JsonNode]:
     """Return the known attributes of `data`. Raises HistogramError."""
     paths = {name: f'$."{name}"' if "-" in name else f"$.{name}" for name in _ATTRIBUTES}
     for name, types in _ATTRIBUTES.items():

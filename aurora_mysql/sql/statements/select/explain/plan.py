@@ -9,7 +9,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from time import perf_counter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import duckdb
 from sqlglot import exp
@@ -19,6 +19,7 @@ from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
@@ -34,6 +35,7 @@ from aurora_mysql.sql.run.trace import Trace
 from aurora_mysql.sql.statements.select.explain.row_tree import describe_tree
 from aurora_mysql.sql.statements.select.explain.traditional import Step, StepLister
 from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree, table_name, was_measured
+from aurora_mysql.util.json_types import JsonValue
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
@@ -126,7 +128,7 @@ class ExplainPlan:
         context = TreeContext(self._names(), [column.name for column in select.columns])
         return plan_tree(await self._duckdb_plan(select, ctx, tx, params), context)
 
-    async def _row(self, step: Step, tx: Transaction) -> tuple[Any, ...]:
+    async def _row(self, step: Step, tx: Transaction) -> Row:
         rows: int | None = None
         counts = self.query[2].loops.get(step.loop) if self.query and step.loop else None
         if step.access in ("const", "eq_ref", "fulltext"):
@@ -218,12 +220,12 @@ def _without_assignment(node: exp.Expression) -> exp.Expression:
     return node.expression if isinstance(node, exp.PropertyEQ) else node
 
 
-def json_document(lines: Sequence[tuple[Any, ...]], plan: str, names: Mapping[str, str]) -> str:
+def json_document(lines: Sequence[Row], plan: str, names: Mapping[str, str]) -> str:
     """Return the FORMAT=JSON document: MySQL's structure, plus the plan of DuckDB, if it runs the query."""
     tables = []
     for line in lines:
         number, kind, name, _, access, possible, key, length, ref, rows, filtered, extra = line
-        table: dict[str, Any] = {"table_name": name, "access_type": access}
+        table: dict[str, object] = {"table_name": name, "access_type": access}
         if kind in ("INSERT", "REPLACE", "UPDATE", "DELETE"):
             table = {kind.lower(): True, **table}
         if possible is not None:
@@ -237,7 +239,7 @@ def json_document(lines: Sequence[tuple[Any, ...]], plan: str, names: Mapping[st
         if extra is not None:
             table["message" if name is None else "extra"] = extra
         tables.append((number, {k: v for k, v in table.items() if v is not None}))
-    block: dict[str, Any] = {"select_id": 1}
+    block: dict[str, object] = {"select_id": 1}
     first = [table for number, table in tables if number == tables[0][0]]
     if len(first) == 1:
         block["table"] = first[0]
@@ -246,17 +248,17 @@ def json_document(lines: Sequence[tuple[Any, ...]], plan: str, names: Mapping[st
     rest = [{"select_id": number, "table": table} for number, table in tables if number != tables[0][0]]
     if rest:
         block["subqueries"] = [{"query_block": inner} for inner in rest]
-    document: dict[str, Any] = {"query_block": block}
+    document: dict[str, object] = {"query_block": block}
     if plan:
         document["execution_plan"] = _with_table_names(json.loads(plan), names)
     return json.dumps(document, indent=2)
 
 
-def _with_table_names(plan: Any, names: Mapping[str, str]) -> Any:
+def _with_table_names(plan: JsonValue, names: Mapping[str, str]) -> JsonValue:
     if isinstance(plan, list):
         return [_with_table_names(item, names) for item in plan]
     if isinstance(plan, dict):
-        return {k: table_name(v, names) if k == "Table" else _with_table_names(v, names) for k, v in plan.items()}
+        return {k: table_name(str(v), names) if k == "Table" else _with_table_names(v, names) for k, v in plan.items()}
     return plan
 
 
@@ -300,13 +302,13 @@ def _compile(
     return compile_statement(statement), statement.query.row_form, trace
 
 
-def _source_query(ast: exp.Expression) -> Any:
+def _source_query(ast: exp.Expression) -> exp.Expression | None:
     """Return the query for the rows that a write changes or inserts, or None."""
     if isinstance(ast, exp.Insert):
         source = ast.args.get("expression")
-        return source if isinstance(source, exp.Query) and not isinstance(source, exp.Values) else None
+        return source if isinstance(source, exp.Select | exp.SetOperation | exp.Subquery) else None
     using = ast.args.get("using")
-    table: Any = (using[0] if using else ast.this).copy()
+    table = (using[0] if using else ast.this).copy()
     joins = table.args.pop("joins", None) or []
     parts = {name: ast.args[name].copy() for name in ("where", "order", "limit") if ast.args.get(name)}
     return exp.Select(expressions=[exp.Star()], from_=exp.From(this=table), joins=joins, **parts)

@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import NotRequired, TypedDict
 
 _INDENT = "    "
 _JOINS = {
@@ -81,7 +81,17 @@ def _lines(operator: _Operator, depth: int) -> list[str]:
     return lines
 
 
-def _operator(node: Mapping[str, Any], context: TreeContext) -> _Operator:
+class _PlanNode(TypedDict):
+    """An operator in DuckDB's JSON plan. Only a plan that has run has a time and a number of rows."""
+
+    name: str
+    children: NotRequired[list[_PlanNode]]
+    extra_info: NotRequired[dict[str, str | list[str]]]
+    timing: NotRequired[float]
+    intermediate_rows: NotRequired[int]
+
+
+def _operator(node: _PlanNode, context: TreeContext) -> _Operator:
     children = [_operator(child, context) for child in node.get("children", ())]
     name, info = str(node["name"]).strip(), node.get("extra_info") or {}
     below = children[0].columns if len(children) == 1 else None
@@ -112,7 +122,7 @@ def _operator(node: Mapping[str, Any], context: TreeContext) -> _Operator:
 def _describe(
     name: str,
     items: Callable[[str], list[str]],
-    info: Mapping[str, Any],
+    info: Mapping[str, str | list[str]],
     context: TreeContext,
 ) -> list[str]:
     """Return the tree lines for one operator, outermost first."""

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import datetime as dt
-from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, double, text
 
 
-def _replica_host_status(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _replica_host_status(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     zone = ctx.settings.tzinfo
     rows = []
     for status in services.cluster.replica_host_status():
@@ -27,9 +27,9 @@ def _describe_oldest_view(status: ReplicaStatus) -> tuple[int | None, int | None
     return status.oldest_view_lsn or None, status.oldest_view_lsn or None
 
 
-def _region_status(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _region_status(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     """Return one row per region, from its least lagging instance. As in Aurora, the writer's region has lag -1."""
-    rows: dict[str, tuple[Any, ...]] = {}
+    rows: dict[str, Row] = {}
     instances = services.cluster.regional_status()
     for db in sorted(instances, key=lambda db: db.status.lag_ms):
         views = (other.status.oldest_view_lsn for other in instances if other.region == db.region)
@@ -40,7 +40,7 @@ def _region_status(ctx: SessionContext, services: InstanceServices) -> list[tupl
     return list(rows.values())
 
 
-def _instance_status(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _instance_status(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (db.status.server_id, db.status.session_id, db.region, db.lsn, db.lsn, *_describe_oldest_view(db.status),
          db.status.lag_ms)

@@ -11,7 +11,7 @@ import json
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from decimal import ROUND_HALF_UP, Decimal
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypeVar
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.redo.record import Row
@@ -19,7 +19,10 @@ from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.digest_summary import DigestStatistics
 from aurora_mysql.sql.functions.scalar.formatting import format_duration_ps
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, longtext, text
+
+_Reason = TypeVar("_Reason", bound=str)
 
 _QUANTILES = (0.95, 0.99, 0.999)
 #: The sys views shorten a longer statement, as sys.format_statement() does.
@@ -45,7 +48,7 @@ def _counters(*names: str) -> list[tuple[str, ColumnType]]:
     return [(name, bigint()) for name in names]
 
 
-def _format_reasons(counts: Mapping[Any, int]) -> str | None:
+def _format_reasons(counts: Mapping[_Reason, int]) -> str | None:
     """Return a JSON object of the counts, the most frequent reason first."""
     return json.dumps(dict(Counter(counts).most_common())) if counts else None
 
@@ -104,8 +107,8 @@ class _Column(NamedTuple):
     """A column of the sys views. `format` makes its value readable in the views whose names lack the prefix ``x$``."""
 
     type: ColumnType
-    read: Callable[[DigestStatistics], Any]
-    format: Callable[[Any], str] | None = None
+    read: Callable[[DigestStatistics], Value]
+    format: Callable[[Value], str] | None = None
 
 
 def _divide(dividend: int, divisor: int, scale: int = 0) -> Decimal:
@@ -161,7 +164,7 @@ _Selection = Callable[[Sequence[DigestStatistics]], list[DigestStatistics]]
 def _build_view(names: str, select: _Selection, *, is_formatted: bool) -> SystemTable:
     columns = {name: _COLUMNS[name] for name in names.split()}
 
-    def read(column: _Column, row: DigestStatistics, ctx: SessionContext) -> Any:
+    def read(column: _Column, row: DigestStatistics, ctx: SessionContext) -> Value:
         value = column.read(row)
         if column.type is _TIME:
             return _to_datetime(value, ctx)

@@ -7,9 +7,9 @@ columns are strings.
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, datetime_type, empty, text
@@ -53,9 +53,7 @@ def _add_missing_columns(implemented: SystemTable, reference: SystemTable) -> Sy
     missing = [column for column in reference.columns if column[0].lower() not in names]
     values = tuple(0 if kind.name == "bigint" else None for _, kind in missing)
 
-    def rows(
-        ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-    ) -> list[tuple[Any, ...]]:
+    def rows(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
         return [(*row, *values) for row in implemented.scan(ctx, services, name_filter)]
 
     return SystemTable([*implemented.columns, *missing], rows, rows) if missing else implemented

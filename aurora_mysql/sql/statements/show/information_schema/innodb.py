@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import time
 from collections.abc import Iterator
-from typing import Any
 
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.redo.record import Row
@@ -94,7 +94,7 @@ def _tablestats(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     ]  # fmt: skip
 
 
-def _last_update(table: Table, services: InstanceServices) -> Any:
+def _last_update(table: Table, services: InstanceServices) -> dt.datetime:
     """Return the time of the table's analysis. The estimates for other tables are always current."""
     analysis = services.analyses.get(table.id)
     return utc_datetime(time.time_ns() // 1000 if analysis is None else analysis.time_us)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import time
-from typing import Any
 
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.information_schema.status import status_rows
@@ -39,11 +39,11 @@ def measure_history_length(services: InstanceServices) -> int:
     return engine.visible_lsn - min(lsn for lsn in (engine.visible_lsn, engine.oldest_view_lsn, *views) if lsn)
 
 
-def _list_metrics(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _list_metrics(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     engine = services.engine
     status: dict[str, str] = dict(status_rows("GLOBAL")(ctx, services))
     commits = 0 if engine.log is None else engine.log.commits
-    metrics: list[tuple[Any, ...]] = [
+    metrics: list[Row] = [
         *[(*metric, int(status[source]), f"The status variable {source}") for *metric, source in _FROM_STATUS],
         ("lock_timeouts", "lock", "counter", engine.locks.statistics.timeouts, "Lock waits that timed out"),
         ("buffer_pool_size", "server", "value", engine.options.row_store_bytes, "The row store's memory in bytes"),

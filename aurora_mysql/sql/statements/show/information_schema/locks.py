@@ -86,7 +86,7 @@ def describe_resource(resource: Resource, catalog: Catalog) -> tuple[Table | Non
     return table, "RECORD", index, _format_key(resource[2]) if len(resource) > 2 else None
 
 
-def _format_key(values: Any) -> str:
+def _format_key(values: object) -> str:
     if not isinstance(values, tuple):
         return str(values)
     return ", ".join("NULL" if v is None else f"'{v}'" if isinstance(v, str) else to_text(v) for v in values)

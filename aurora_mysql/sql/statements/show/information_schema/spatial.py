@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.redo.record import Row
 from aurora_mysql.spatial.reference_systems import get_system, list_definitions, list_length_units
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
@@ -17,7 +16,7 @@ _SRID = ColumnType("int", unsigned=True)
 
 def _geometry_columns(
     ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> list[tuple[Any, ...]]:
+) -> list[Row]:
     columns = objects.RELATIONS["columns"]
     names = [name for name, _ in columns.columns]
     type_at, srid_at = names.index("DATA_TYPE"), names.index("SRS_ID")
@@ -31,12 +30,12 @@ def _geometry_columns(
     ]
 
 
-def _reference_systems(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _reference_systems(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     rows = [(name, srid, "EPSG", srid, definition, None) for srid, name, definition in list_definitions()]
     return [("", 0, None, None, "", None), *rows]
 
 
-def _units(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _units(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [(name, "LINEAR", metres, "") for name, metres in list_length_units().items()]
 
 

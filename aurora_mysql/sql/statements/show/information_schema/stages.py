@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 
@@ -15,7 +14,7 @@ _INSTRUMENTS = {
 }
 
 
-def _list_stages(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _list_stages(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (session.connection_id, 0, None, f"stage/sql/{session.state}", "", None, None, None,
          stage.completed, stage.estimated, None, None)
@@ -24,7 +23,7 @@ def _list_stages(ctx: SessionContext, services: InstanceServices) -> list[tuple[
     ]  # fmt: skip
 
 
-def _list_instruments(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+def _list_instruments(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [(name, "YES", "YES", properties, None, 0, None) for name, properties in _INSTRUMENTS.items()]
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 import time
-from typing import Any
 
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.statement_stats import COUNTER_NAMES
@@ -90,9 +90,9 @@ def _session_status(services: InstanceServices) -> dict[str, int]:
 def status_rows(scope: str) -> Rows:
     """Return a row source for the (name, value) of the status counters, sorted by name."""
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         services.statements.flush()
-        values: dict[str, Any] = {
+        values: dict[str, object] = {
             **_INITIAL,
             **_UNUSED,
             **_work_status(services),

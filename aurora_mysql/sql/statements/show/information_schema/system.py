@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, read_controls
-from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.model import ColumnType, VariableValue
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
@@ -37,7 +36,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
 )
 
 
-def variable_text(value: Any) -> str:
+def variable_text(value: VariableValue) -> str:
     """Format a system variable's value as SHOW VARIABLES does."""
     if isinstance(value, bool):
         return "ON" if value else "OFF"
