@@ -8,7 +8,7 @@ from typing import Any
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, Table
 from aurora_mysql.catalog.values.converters import to_text
-from aurora_mysql.core.types import LockEntry
+from aurora_mysql.core.types import WRITE_MODES, LockEntry
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import Resource
@@ -101,7 +101,7 @@ def name_mode(entry: LockEntry) -> str:
     """Return the mode of a lock as InnoDB would name it, which has only shared and exclusive locks on records."""
     if entry.resource[0] != "r" or entry.mode in _GAP_MODES:
         return _GAP_MODES.get(entry.mode, entry.mode)
-    return "S" if entry.mode in ("IS", "KS", "S") else "X"
+    return "X" if entry.mode in WRITE_MODES else "S"
 
 
 def _data_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
