@@ -16,6 +16,7 @@ from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.catalog.values.value_types import JsonNode
+from aurora_mysql.core.programs.opcodes import ElementType
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 
 #: The column type that converts the elements of each type of CAST.
@@ -49,10 +50,12 @@ def element_type_text(array: ColumnType) -> str:
     return f"{array.values[0]}({sizes})" if sizes else array.values[0]
 
 
-def describe_element_type(array: ColumnType) -> str | dict[str, int]:
+def describe_element_type(array: ColumnType) -> ElementType:
     """Return the `ElementType` of `core/native/src/inverted/elements.rs`."""
     kind = array.values[0]
-    return {kind: array.length or 1} if kind == "char" else kind if kind in ("signed", "unsigned") else "other"
+    if kind == "char":
+        return {"char": array.length or 1}
+    return "signed" if kind == "signed" else "unsigned" if kind == "unsigned" else "other"
 
 
 def multi_valued_search_converter(column: Column, convert_element: Converter) -> Callable[[str], str]:

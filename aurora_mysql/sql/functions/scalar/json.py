@@ -12,6 +12,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
 from aurora_mysql.catalog.values.value_types import JsonNode
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundCast
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
@@ -141,7 +142,7 @@ def _find_in_text(document: str, path: str) -> list[JsonNode] | None:
         return None
 
 
-builtin("json_quote", args=(STRING,), returns=JSON_STRING, opcode={"json": "quote"})(json_quote)
+builtin("json_quote", args=(STRING,), returns=JSON_STRING, opcode=opcodes.Json.QUOTE)(json_quote)
 
 
 @builtin("json_valid", args=(STRING,), returns=types.BOOL)
