@@ -15,6 +15,7 @@ import ctypes
 import datetime as dt
 import math
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from decimal import ROUND_HALF_UP, Context, Decimal
 from typing import Any
@@ -45,13 +46,13 @@ def logged_converter(column: Column, **options: Any) -> Converter:
     if kind.name == "char":
         to_string = converter(replace(column, type=replace(kind, name="longtext")), **options)
         length = 1 if kind.length is None else kind.length
-        return lambda value, row, warn: to_text(to_string(value, row, warn)).rstrip(" ")[:length]
+        return _cut_result(to_string, lambda text: text.rstrip(" ")[:length])
     if _is_latin1_text(kind):
         unlimited, size = (
             converter(replace(column, type=replace(kind, name="longtext")), **options),
             TEXT_BYTES[kind.name],
         )
-        return lambda value, row, warn: to_text(unlimited(value, row, warn)).encode()[:size].decode(errors="ignore")
+        return _cut_result(unlimited, lambda text: text.encode()[:size].decode(errors="ignore"))
     if kind.name in ("varchar", "binary", "varbinary", "set"):
         store, read_double = converter(column, **options), Decimal if kind.name == "set" else to_text
         return lambda value, row, warn: store(read_double(value) if isinstance(value, float) else value, row, warn)
@@ -82,6 +83,10 @@ def logged_converter(column: Column, **options: Any) -> Converter:
         return ctypes.c_float(stored).value if is_sized_float and isinstance(stored, float) else stored
 
     return parse
+
+
+def _cut_result(convert: Converter, cut: Callable[[str], str]) -> Converter:
+    return lambda value, row, warn: cut(text) if isinstance(text := convert(value, row, warn), str) else text
 
 
 def _round_half_up(value: float, scale: int) -> float:
