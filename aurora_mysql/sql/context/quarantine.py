@@ -35,7 +35,7 @@ def refuse_if_quarantined() -> None:
         raise mysql_error(1815, f"this statement has crashed an instance, and is refused for {remaining_s} seconds")
 
 
-def run_as(statement: StatementIdentity | None, work: Coroutine[object, object, _T]) -> Awaitable[_T]:
+def run_as(statement: StatementIdentity | None, work: Coroutine[object, None, _T]) -> Awaitable[_T]:
     """Return `work` as a part of `statement`."""
     return work if statement is None else _run_steps(statement, work)
 
@@ -47,7 +47,7 @@ def bind_to_running(job: Callable[..., _T]) -> Callable[..., _T]:
 
 
 @types.coroutine
-def _run_steps(statement: StatementIdentity, work: Coroutine[object, object, _T]) -> Generator[object, object, _T]:
+def _run_steps(statement: StatementIdentity, work: Coroutine[object, None, _T]) -> Generator[object, None, _T]:
     step: Callable[[Any], object] = work.send
     argument: object = None
     while True:
