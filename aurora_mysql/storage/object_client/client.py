@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
+from types import ModuleType
 from urllib.parse import urlsplit
 
 from aurora_mysql.errors import ConfigError
@@ -72,7 +72,7 @@ class BucketClient:
             import obstore.store  # noqa: PLC0415
         except ImportError:
             raise ConfigError(f"{url} needs the package obstore: install aurora-mysql[objects]") from None
-        self.obstore: Any = obstore
+        self.obstore: ModuleType = obstore
         parts = urlsplit(url)
         self._scheme, self._name, self._label = parts.scheme, parts.netloc, f"{label} {url}"
         self.is_s3 = parts.scheme in ("s3", "s3a")
@@ -85,7 +85,7 @@ class BucketClient:
         self._reload_error = ""
 
     @contextmanager
-    def request(self, action: str, *, has_checksums: bool = False) -> Iterator[Any]:
+    def request(self, action: str, *, has_checksums: bool = False) -> Iterator[object]:
         """Yield the current store for a call of obstore, and raise BucketError if that call fails."""
         try:
             with translating(action):
@@ -112,7 +112,7 @@ class BucketClient:
         inputs = self._inputs
         return list_pages(self._name, _merge_environment(inputs.settings), inputs.pem, prefix, after, action)
 
-    def _find_store(self, has_checksums: bool) -> Any:
+    def _find_store(self, has_checksums: bool) -> object:
         with self._lock:
             try:
                 if (inputs := self._read_inputs()) != self._inputs:
@@ -146,7 +146,7 @@ class BucketClient:
         settings.pop("aws_ca_bundle", None)
         return _Inputs(settings, ca_path, pem)
 
-    def _open_store(self, inputs: _Inputs, *, has_checksums: bool) -> Any:
+    def _open_store(self, inputs: _Inputs, *, has_checksums: bool) -> object:
         config = dict(inputs.settings)
         options: dict[str, str | bool | bytes] = {"allow_http": self._allow_http}
         if inputs.pem:
