@@ -5,14 +5,12 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NotRequired, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 from aurora_mysql.cluster.members.failover import Candidate
 from aurora_mysql.cluster.process.status_document import InstanceStatus
 from aurora_mysql.network.roster import RosterDocument
-
-if TYPE_CHECKING:
-    from aurora_mysql.storage.quorum.membership import LayoutDocument
+from aurora_mysql.storage.quorum.membership import LayoutDocument
 
 
 class _TermDocument(TypedDict):

@@ -7,7 +7,6 @@ import json
 import logging
 import math
 import time
-from typing import TYPE_CHECKING
 
 import aurora_mysql
 from aurora_mysql.cluster.fleet import election, etcd, quarantine
@@ -23,14 +22,11 @@ from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import Roster
 from aurora_mysql.storage.io.ballast import has_free_space
 from aurora_mysql.storage.quorum.layout import default_layout
-from aurora_mysql.storage.quorum.membership import layout_from_json
+from aurora_mysql.storage.quorum.membership import LayoutDocument, layout_from_json
 from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
-
-if TYPE_CHECKING:
-    from aurora_mysql.storage.quorum.membership import LayoutDocument
 
 log = logging.getLogger(__name__)
 

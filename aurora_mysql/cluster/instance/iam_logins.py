@@ -9,8 +9,9 @@ from collections.abc import Iterator
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.state.config import connect_address
 from aurora_mysql.cluster.state.identity import IDENTITY
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.managed_settings import SettingsName
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.iam.document import LoginSettings
 from aurora_mysql.iam.login_tokens import SETTINGS_NAME, TokenVerifier
 from aurora_mysql.util.addresses import format_endpoint
 
@@ -20,16 +21,16 @@ log = logging.getLogger(__name__)
 def watch_iam_settings(instance: InstanceContext) -> None:
     """Apply the settings now and after each change. The instance's SQL server must exist."""
     plugin = instance.server.authenticator.plugins.iam
-    current: Settings = None
+    current: LoginSettings | None = None
 
-    def apply(settings: Settings) -> None:
+    def apply(settings: LoginSettings | None) -> None:
         nonlocal current
         current = settings
         plugin.verifier = None if settings is None else TokenVerifier(settings, tuple(_list_own_addresses(instance)))
 
     instance.managed.watch(IDENTITY, lambda _: apply(current))
     try:
-        instance.managed.watch(SETTINGS_NAME, apply)
+        instance.managed.watch(SettingsName[LoginSettings](SETTINGS_NAME), apply)
     except (ConfigError, ValueError, OSError) as error:  # accounts with passwords don't need the file
         log.error("IAM logins are refused until the manager and then this instance restart: %s", str(error))
 

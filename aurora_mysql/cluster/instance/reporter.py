@@ -9,7 +9,7 @@ from collections.abc import Callable
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.routing import InstanceRouting
-from aurora_mysql.cluster.process.instance_report import CacheReport, InstanceReport
+from aurora_mysql.cluster.process.instance_report import CacheReport, InstanceReport, WriterReport
 
 
 class InstanceReporter:
@@ -39,12 +39,10 @@ class InstanceReporter:
             ),
             "checkpoint_rank": 0 if instance.checkpointer is None else instance.checkpointer.rank,
         }
-        report.update(self._report_caches())
         if instance.accepts_clients:  # gateways and routers send clients as soon as they learn this port
             report["passed_port"] = self._routing.port
-        if (term := self._role.term) is not None:
-            report.update(term.report())
-        return report
+        writer: WriterReport = {} if (term := self._role.term) is None else term.report()
+        return {**report, **self._report_caches(), **writer}
 
     def report_to_supervisor(self) -> InstanceReport:
         """Return :meth:`report` for the supervisor.

@@ -347,7 +347,8 @@ def _share_scrub_rate(config: ClusterConfig) -> int:
 
 
 def _volume_options(config: ClusterConfig) -> VolumeOptions:
-    values = config.select_for(VolumeOptions) | {"scrub_bytes_per_s": _share_scrub_rate(config)}
+    values = config.select_for(VolumeOptions)
+    values["scrub_bytes_per_s"] = _share_scrub_rate(config)
     return VolumeOptions(
         **values,
         slow=SlowCopyPolicy(after_s=config.slow_copy_after_s),

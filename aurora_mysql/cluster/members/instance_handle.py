@@ -121,7 +121,7 @@ class InstanceHandle:
 
     def merge_report(self, report: InstanceReport) -> None:
         """Record the status that the instance has sent in a response."""
-        self.heartbeat.update(report)
+        self.heartbeat = {**self.heartbeat, **report}
         self._record_link_port()
 
     def _record_link_port(self) -> None:

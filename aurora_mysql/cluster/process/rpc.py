@@ -14,7 +14,7 @@ import json
 import logging
 import socket
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, NotRequired, TypedDict, overload
+from typing import Any, NotRequired, TypedDict
 
 from aurora_mysql.cluster.process.methods import Binding, R, Request
 from aurora_mysql.errors import AuroraError
@@ -135,18 +135,14 @@ class ControlClient:
     def is_closed(self) -> bool:
         return self._listening.done() or bool(self._listening.cancelling())
 
-    @overload
-    async def call(self, request: Request[R], /, *, timeout_s: float = 10.0) -> R: ...
-    @overload
-    async def call(self, request: str, /, *, timeout_s: float = 10.0, **args: Any) -> Any: ...
-    async def call(self, request: Request[R] | str, /, *, timeout_s: float = 10.0, **args: Any) -> Any:
+    async def call(self, request: Request[R], /, *, timeout_s: float = 10.0) -> R:
         """Run `request` on the peer and return its result.
 
         Raises:
             NoResponseError: the peer disconnected or did not respond within `timeout_s`.
             ControlError: the request was rejected or failed.
         """
-        op, args = (request, args) if isinstance(request, str) else (request.op, dict(request.args))
+        op, args = request.op, dict(request.args)
         if self.is_closed:
             raise NoResponseError(f"{op}: the process disconnected")
         self._next_id += 1
@@ -164,7 +160,8 @@ class ControlClient:
             del self._pending[request_id]
         if "error" in response:
             raise ControlError(response["error"])
-        return response["result"]
+        result: R = response["result"]
+        return result
 
     async def _listen(self, reader: asyncio.StreamReader) -> None:
         try:

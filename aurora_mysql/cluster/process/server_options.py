@@ -27,7 +27,8 @@ def list_certificate_addresses(config: ClusterConfig) -> tuple[str, ...]:
 
 def build_server_options(directory: DataDir, config: ClusterConfig, root: RootKey | None) -> ServerOptions:
     """Return the same options in every process, because they share the generated TLS and login keys."""
-    values = config.select_for(ServerOptions) | {"data_dir": directory.root}
+    values = config.select_for(ServerOptions)
+    values["data_dir"] = directory.root
     for name in ("tls_cert", "tls_key", "tls_ca"):
         values[name] = Path(values[name]) if values[name] else None
     return ServerOptions(

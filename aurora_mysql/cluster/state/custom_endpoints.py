@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NotRequired, TypedDict
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.managed_settings import SettingsName
 
@@ -44,16 +44,16 @@ def is_member(endpoint: CustomEndpoint, instance_id: str, *, is_writer: bool) ->
 
 
 def list_forwarded(
-    endpoints: Iterable[CustomEndpoint], remote: Mapping[str, Sequence[Mapping[str, Any]]]
+    endpoints: Iterable[CustomEndpoint], remote: Mapping[str, Sequence[Mapping[str, object]]]
 ) -> list[ForwardedEndpoint]:
     """Return the endpoints that have members on other machines. `remote` has the instances' statuses by machine."""
     forwarded: list[ForwardedEndpoint] = []
     for endpoint in endpoints:
         targets = [
-            [machine, one["id"], "writer" if one["role"] == "writer" else "reader"]
+            [machine, str(one["id"]), "writer" if one["role"] == "writer" else "reader"]
             for machine, instances in remote.items()
             for one in instances
-            if one["state"] == "available" and is_member(endpoint, one["id"], is_writer=one["role"] == "writer")
+            if one["state"] == "available" and is_member(endpoint, str(one["id"]), is_writer=one["role"] == "writer")
         ]
         if targets:
             host, port, protocol = endpoint["host"], endpoint["port"], endpoint.get("protocol")
