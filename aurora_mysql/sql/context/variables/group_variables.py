@@ -37,7 +37,7 @@ def parse_table(table: str) -> dict[str, VariableFields]:
 
 #: These tune parts of MySQL that don't exist here. `max_connect_errors` needs the host cache, which MySQL doesn't use
 #: with `skip_name_resolve` either, and the `ft_*` variables belong to MyISAM.
-TUNING: dict[str, VariableFields] = parse_table("""
+TUNING = parse_table("""
     back_log 151 0..65535
     binlog_cache_size 32768 4096..
     binlog_checksum CRC32 NONE,CRC32
