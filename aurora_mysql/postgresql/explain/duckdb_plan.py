@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.postgresql.explain.nodes import PlanNode, make_node
 from aurora_mysql.sql.statements.select.explain.tree import table_name
@@ -26,6 +26,19 @@ _NODE_TYPES = {
     "REC_CTE_SCAN": "WorkTable Scan",
 }
 
+_Details = TypedDict(
+    "_Details", {"Table": str, "Join Type": str, "Top": str, "Estimated Cardinality": str}, total=False
+)
+
+
+class _Operator(TypedDict):
+    """A node of DuckDB's plan."""
+
+    name: str
+    children: NotRequired[list[_Operator]]
+    extra_info: NotRequired[_Details]
+    intermediate_rows: NotRequired[int]
+
 
 def describe_duckdb_plan(plan: str, tables: Mapping[str, str]) -> PlanNode:
     """Convert the output of DuckDB's EXPLAIN (FORMAT JSON). `tables` has the client's names by DuckDB's."""
@@ -34,9 +47,10 @@ def describe_duckdb_plan(plan: str, tables: Mapping[str, str]) -> PlanNode:
     return next(_describe(roots[0], tables))
 
 
-def _describe(operator: Mapping[str, Any], tables: Mapping[str, str]) -> Iterator[PlanNode]:
+def _describe(operator: _Operator, tables: Mapping[str, str]) -> Iterator[PlanNode]:
     children = [node for child in operator.get("children", ()) for node in _describe(child, tables)]
-    name, info = operator["name"].strip(), operator.get("extra_info") or {}
+    name = operator["name"].strip()
+    info: _Details = operator.get("extra_info") or {}
     if name in _OMITTED:
         yield from children
         return

@@ -7,7 +7,6 @@ import math
 import re
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Any
 
 import numpy as np
 
@@ -17,6 +16,7 @@ from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import Attribute
+from aurora_mysql.sql.result import Value
 
 _MAX_TIMESTAMP_S = 2**31
 _JSON_TOKEN = re.compile(r'"(?>(?:[^"\\]++|\\.)*)"|-?\d[-+.\deE]*')
@@ -55,14 +55,14 @@ class ColumnCodec:
         """True if the engine reads a string or a plain number for this column exactly as PostgreSQL does."""
         return self._adjust is None and self._max_length is None and not self.attribute.domain_oid
 
-    def format(self, value: Any) -> str | None:
+    def format(self, value: Value) -> str | None:
         try:
             return None if value is None else self._format(value).ljust(self._padded_length)
         except ValueError as error:
             feature = f'reading {error} from column "{self.attribute.name}"'
             raise unsupported(feature, "Read or correct the value through the MySQL endpoint.") from error
 
-    def parse(self, text: str | None) -> Any:
+    def parse(self, text: str | None) -> Value:
         """Return the input for the engine's converter of the column."""
         if text is None:
             return None
@@ -103,7 +103,7 @@ def format_timestamp(value: dt.datetime) -> str:
     return str(value).rstrip("0") if value.microsecond else str(value)
 
 
-def _format_date(value: Any) -> str:
+def _format_date(value: object) -> str:
     if not isinstance(value, dt.date):
         raise ValueError("a zero or invalid date")
     return format_timestamp(value) if isinstance(value, dt.datetime) else str(value)
@@ -168,7 +168,7 @@ def _map_json(special: re.Pattern[str], change: Callable[[str], str], text: str)
     return _JSON_TOKEN.sub(lambda match: change(match[0]), text) if special.search(text) else text
 
 
-_CONVERSIONS: dict[int, tuple[Callable[[Any], str], Callable[[str], Any]]] = {
+_CONVERSIONS: dict[int, tuple[Callable[[Value], str], Callable[[str], Value]]] = {
     **dict.fromkeys(types.INTEGERS, (str, int)),
     types.BOOL: (_format_boolean, lambda text: int(text == "t")),
     types.NUMERIC: (str, lambda text: Decimal(_check_finite(text))),

@@ -10,7 +10,7 @@ import itertools
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import pyarrow as pa
 
@@ -73,7 +73,7 @@ class Translation:
         #: For each view's object id, its query and the attribute numbers of that query's columns.
         self.views: Mapping[int, tuple[CompiledQuery, Sequence[int]]] = {}
         self.tables: dict[int, Table] = {}
-        self.relations: dict[str, Any] = {}
+        self.relations: dict[str, pa.Table] = {}
         self.calls: dict[Call, int] = {}
         #: The error of the last call that failed. DuckDB passes on only its text.
         self.failure: Exception | None = None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql.errors import unsupported
@@ -162,7 +162,7 @@ def materialize(translation: Translation, select: Select) -> Subquery:
     return Subquery(f"({sql})", columns, [direction for _, direction in select.order])
 
 
-def identify(item: Any) -> Hashable:
+def identify(item: object) -> Hashable:
     """Return a key that is the same for expressions that PostgreSQL takes as equal."""
     if isinstance(item, dict):
         return tuple([identify(value) for name, value in item.items() if name not in _SPELLING_FIELDS])

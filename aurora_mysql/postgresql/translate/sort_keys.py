@@ -10,7 +10,7 @@ import math
 import struct
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Any
+from typing import TypeAlias
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
@@ -69,12 +69,15 @@ def _encode_inet(data: bytes) -> bytes:
     return family + _encode_string(network.encode()) + address
 
 
+_Document: TypeAlias = bool | str | Decimal | list["_Document"] | dict[str, "_Document"] | None
+
+
 def _encode_jsonb(data: bytes) -> bytes:
     document = json.loads(data[1:], parse_int=Decimal, parse_float=Decimal)
     return b"\0" if document == [] else _encode_document(document)  # PostgreSQL sorts only this array before scalars
 
 
-def _encode_document(item: Any) -> bytes:
+def _encode_document(item: _Document) -> bytes:
     match item:
         case None:
             return b"\1"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
@@ -69,7 +68,7 @@ def _compare_keys(scope: SqlScope, node: Node, select: Select) -> str | None:
     return f"(({', '.join(left)}) {operator} {'ANY' if is_any else 'ALL'} ({select.to_sql(right)}))"
 
 
-def find_outer_nodes(item: Any, depth: int = 0) -> Iterator[Node]:
+def find_outer_nodes(item: object, depth: int = 0) -> Iterator[Node]:
     """Yield the columns in `item` that belong to no query inside it, and the parameters of multiple assignments."""
     if isinstance(item, list):
         for member in item:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Literal
 
 from sqlglot import exp
 
@@ -14,6 +14,7 @@ from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bound_tree.effects import RowCall, SessionCall, SystemTableUse
 from aurora_mysql.sql.bound_tree.tree import TableSource
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
@@ -87,7 +88,7 @@ class BindContext:
     def pin_literals(self, node: exp.Expression) -> None:
         self.plan_ctx.pin_literals(node)
 
-    def pin(self, e: Typed) -> Any:
+    def pin(self, e: Typed) -> Value:
         """Return the value of a literal and make the plan depend on it. Return None if `e` is not a literal."""
         if e.param_index is not None:
             self.plan_ctx.pinned_params.add(e.param_index)

@@ -9,8 +9,10 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 
-_Rule = TypeVar("_Rule", bound=Callable[[Binder, Any, Scope], BoundExpr])
-RULES: dict[type, Callable[[Binder, Any, Scope], BoundExpr]] = {}
+#: Each rule takes the class of syntax nodes for which it is registered.
+SyntaxRule = Callable[[Binder, Any, Scope], BoundExpr]
+_Rule = TypeVar("_Rule", bound=SyntaxRule)
+RULES: dict[type, SyntaxRule] = {}
 
 
 def binds(*classes: type) -> Callable[[_Rule], _Rule]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
@@ -233,5 +233,5 @@ def record_column_read(plan_ctx: PlanContext, relation: Relation | None, *names:
 
 
 def display_name(node: exp.Column) -> str:
-    parts: list[Any] = [node.args.get("db"), node.args.get("table"), node.this]
+    parts: list[exp.Expression | None] = [node.args.get("db"), node.args.get("table"), node.this]
     return ".".join(p.name for p in parts if p is not None)

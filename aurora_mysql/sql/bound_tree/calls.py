@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.result import Value
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -13,7 +13,7 @@ class FunctionCall(BoundExpr):
     """A call of the function whose first name is `operation`."""
 
     #: What the call has besides expressions, such as a unit or the side of TRIM.
-    keywords: tuple[Any, ...] = ()
+    keywords: tuple[Value, ...] = ()
     #: The call may have a side effect, or another value each time.
     is_volatile: bool = False
     #: A function of strings works on their bytes, because the arguments combine as a binary string.

@@ -15,6 +15,8 @@ from aurora_mysql.sql.result import Value
 
 #: Returns the name of a database or table for one execution, given its parameters.
 NameSource = Callable[[SessionContext, Sequence[Value]], Value]
+#: Computes a function that may block, from its arguments.
+SessionFunction = Callable[[Engine, SessionContext, list[Value]], Awaitable[Value]]
 
 
 @dataclass(slots=True)
@@ -22,6 +24,7 @@ class SystemTableUse:
     """A system table whose rows come from Python. It is registered as the Arrow table `name` at run time."""
 
     name: str
+    #: A `SystemTable`, or a `MaterializedSubquery`, whose package is above this one.
     relation: Any
     #: The names that the query requires, by the field of `ObjectFilter`.
     names: dict[str, NameSource] = field(default_factory=dict)
@@ -39,10 +42,10 @@ class SessionCall:
     """
 
     number: int
-    run: Callable[[Engine, SessionContext, list[Any]], Awaitable[Any]]
+    run: SessionFunction
     arguments: Sequence[BoundExpr]
 
-    def read_result(self, ctx: SessionContext, _: object) -> Any:
+    def read_result(self, ctx: SessionContext, _: object) -> Value:
         return ctx.call_results.get(self.number)
 
 

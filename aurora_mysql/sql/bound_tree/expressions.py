@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass
-from typing import Any
 
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.context.statement_values import SessionSource
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -61,7 +61,7 @@ class BoundLiteral(BoundExpr):
     """A "literal". TRUE, a typed literal such as DATE'...' and a fraction that is a parameter have no `value`."""
 
     #: The text of a number that is not an integer, or the value of TRUE, FALSE or a typed literal.
-    written: Any = None
+    written: Value = None
     #: The parameter from which each execution reads the value, or None if the value is a part of the plan.
     parameter: int | None = None
 

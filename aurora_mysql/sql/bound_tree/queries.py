@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum, auto
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.sql.bound_tree import query_tree, tree
@@ -138,7 +138,7 @@ class CteRead(BoundTable):
 class JsonTable(BoundTable):
     document: BoundExpr
     #: The path and the columns, as the `my_json_table` UDF reads them from JSON.
-    specification: list[Any]
+    specification: list[object]
     is_lateral: bool
 
 

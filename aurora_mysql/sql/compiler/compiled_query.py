@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.time_slice import sort_in_slices
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.target_rows import Target
-from aurora_mysql.sql.bound_tree.effects import RowCall, SystemTableUse
+from aurora_mysql.sql.bound_tree.effects import RowCall, SessionFunction, SystemTableUse
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram
@@ -27,7 +25,7 @@ class CompiledCall(NamedTuple):
     """A `SessionCall`. The one row of `arguments` has the values that it takes."""
 
     number: int
-    run: Callable[[Engine, SessionContext, list[Any]], Awaitable[Any]]
+    run: SessionFunction
     arguments: CompiledQuery | None
 
 

@@ -9,7 +9,6 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, 
 from contextlib import aclosing, nullcontext
 from functools import partial
 from time import perf_counter
-from typing import Any
 
 import duckdb
 
@@ -264,7 +263,7 @@ class Executor:
 
     def try_run_cached(
         self, ctx: SessionContext, sql: str, normalized: Cut | None
-    ) -> Coroutine[Any, Any, Result] | None:
+    ) -> Coroutine[object, None, Result] | None:
         """Return a coroutine that runs `sql` if its `normalized` form is in the text cache, else None."""
         if normalized is None:
             return None
@@ -327,7 +326,7 @@ class Executor:
         keyword: str,
         counter: str,
         text: str,
-        work: Coroutine[Any, Any, Result],
+        work: Coroutine[object, None, Result],
         hints: Hints | None,
     ) -> Result:
         """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation."""
@@ -370,7 +369,9 @@ class Executor:
         if isinstance(result, EncodedResult):
             result.rerun = lambda tx: self(ctx, get_statement(), tx)
 
-    def _run(self, ctx: SessionContext, statement: Statement, sql: str | None = None) -> Coroutine[Any, Any, Result]:
+    def _run(
+        self, ctx: SessionContext, statement: Statement, sql: str | None = None
+    ) -> Coroutine[object, None, Result]:
         text = None if sql is None else ClientText(sql, self.planning.environment(ctx), ctx.settings)
         return self._run_hinted(ctx, statement, text) if statement.hints else self._plan_and_run(ctx, statement, text)
 

@@ -42,7 +42,7 @@ _PLAN_BYTES_PER_CHAR = 40
 _PREPARED_BYTES = 6000
 _PLACEHOLDER_BYTES = 150
 #: Stands for a value that each command supplies.
-_GIVEN: Any = object()
+_GIVEN = object()
 
 
 class _SizedKey(Key):

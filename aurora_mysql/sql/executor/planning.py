@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import fields, replace
 from functools import partial
 from itertools import takewhile
-from typing import Any
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.waits import Wait, Waiting
@@ -20,7 +19,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
 from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
-from aurora_mysql.sql.executor.caches.plan_cache import PlanCache
+from aurora_mysql.sql.executor.caches.plan_cache import PlanCache, PlanKey
 from aurora_mysql.sql.executor.list_padding import ListPadding
 from aurora_mysql.sql.executor.long_statements import try_apply_plan
 from aurora_mysql.sql.executor.long_views import find_long_views
@@ -87,7 +86,7 @@ class Planning:
     def catalog(self) -> Catalog:
         return self._engine.catalog
 
-    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Any, ...]:
+    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Hashable, ...]:
         """Return everything that a plan depends on apart from its SQL text. `reads_lock` overrides the session's."""
         if self._engine.catalog is not self._catalog:
             self._invalidate()
@@ -283,7 +282,7 @@ class Planning:
                 return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
         raise mysql_error(1412)
 
-    def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: tuple[Any, ...] | None) -> CachedPlan:
+    def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: PlanKey | None) -> CachedPlan:
         """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
         cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use)
         cached.scans_table, cached.hint_warnings = plan_ctx.scans_table, plan_ctx.hint_warnings

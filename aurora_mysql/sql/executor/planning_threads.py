@@ -100,7 +100,7 @@ class PlanningThreads:
                     self._running_chars += job.chars
             self._waiting.popleft()
 
-    def _on_job_done(self, job: _Job[Any]) -> None:
+    def _on_job_done(self, job: _Job[_Result]) -> None:
         self._running -= 1
         self._running_chars -= job.chars
         self._start_waiting()
@@ -109,7 +109,7 @@ class PlanningThreads:
 class _Job(Generic[_Result]):
     """One planning job. An interrupt fails `future` immediately; `ended` runs on the loop once the thread is free."""
 
-    def __init__(self, work: Callable[[], _Result], chars: int, ended: Callable[[_Job[Any]], None]) -> None:
+    def __init__(self, work: Callable[[], _Result], chars: int, ended: Callable[[_Job[_Result]], None]) -> None:
         self.chars = chars
         self._work, self._ended = work, ended
         self._loop = asyncio.get_running_loop()

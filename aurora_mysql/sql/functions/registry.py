@@ -23,13 +23,14 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, cycle
-from typing import Any, TypeVar
+from typing import TypedDict, TypeVar, Unpack
 
 from sqlglot import exp
 
 from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import Implicit, Parameter
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.lengths import LengthRule
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
@@ -126,7 +127,7 @@ class Function:
     generated_column_exception: bool = False
 
     #: MySQL's result for coerced arguments.
-    evaluate: Callable[..., Any] | None = None
+    evaluate: Callable[..., Value] | None = None
     #: `evaluate` receives NULL arguments. Otherwise a NULL argument makes the result NULL.
     handles_null: bool = False
     #: `evaluate` may take long even for short arguments, so it never runs on the event loop.
@@ -193,16 +194,54 @@ def register(function: Function) -> Function:
     return function
 
 
+class CommonProperties(TypedDict, total=False):
+    """The fields of `Function` that every kind of declaration passes on."""
+
+    rest: tuple[Parameter, ...]
+    syntax: Mapping[type[exp.Expression], tuple[str, ...]]
+    pins: slice | Callable[[Sequence[BoundExpr]], Sequence[Typed]] | None
+    max_length: int | LengthRule | None
+    nullable: bool | Callable[[Iterable[bool]], bool]
+    passes_argument: bool
+    compares: slice | None
+    joins: slice | None
+    bytewise: slice | None
+    keeps_characters: bool
+    generated_column_exception: bool
+    handles_null: bool
+    slow: bool
+    opcode: Opcode | None
+    sql: str | None
+    udf: str | None
+
+
+class BuiltinProperties(CommonProperties, total=False):
+    min_args: int
+    max_args: int
+    returns: SqlType | ReturnRule | None
+    volatility: Volatility | Callable[[int], Volatility]
+
+
+class DeclaredProperties(CommonProperties, total=False):
+    args: tuple[Parameter, ...]
+    is_special: bool
+    returns: SqlType | ReturnRule | None
+    volatility: Volatility | Callable[[int], Volatility]
+
+
 def builtin(
-    *names: str, args: tuple[Parameter | Implicit, ...] = (), has_udf: bool = True, **properties: Any
-) -> Callable[[Callable[..., Any]], Function]:
+    *names: str,
+    args: tuple[Parameter | Implicit, ...] = (),
+    has_udf: bool = True,
+    **properties: Unpack[BuiltinProperties],
+) -> Callable[[Callable[..., Value]], Function]:
     """Register the decorated Python function as a SQL function. `properties` are fields of `Function`.
 
     It also becomes a UDF, named `my_<first name>` by default, unless an `sql` template covers all arguments or
     `has_udf` is False because the DuckDB hook does.
     """
 
-    def decorate(evaluate: Callable[..., Any]) -> Function:
+    def decorate(evaluate: Callable[..., Value]) -> Function:
         explicit = tuple(parameter for parameter in args if isinstance(parameter, Parameter))
         implicit = tuple(parameter for parameter in args if isinstance(parameter, Implicit))
         declared = list(inspect.signature(evaluate).parameters.values())[: len(explicit)]
@@ -227,7 +266,9 @@ def builtin(
     return decorate
 
 
-def declare(*names: str, arity: int | tuple[int, int] | None = None, **properties: Any) -> Function:
+def declare(
+    *names: str, arity: int | tuple[int, int] | None = None, **properties: Unpack[DeclaredProperties]
+) -> Function:
     """Register a function without a Python body. `properties` are fields of `Function`.
 
     `arity` is the number of arguments, or their minimum and maximum. The default is the number of `args`.
@@ -237,6 +278,9 @@ def declare(*names: str, arity: int | tuple[int, int] | None = None, **propertie
     return register(Function(names=names, min_args=low, max_args=high, **properties))
 
 
-def special(*names: str, arity: int | tuple[int, int] = (0, UNLIMITED), **properties: Any) -> Function:
+def special(
+    *names: str, arity: int | tuple[int, int] = (0, UNLIMITED), **properties: Unpack[DeclaredProperties]
+) -> Function:
     """Register a function whose arguments are not all expressions."""
-    return declare(*names, arity=arity, is_special=True, **properties)
+    properties["is_special"] = True
+    return declare(*names, arity=arity, **properties)

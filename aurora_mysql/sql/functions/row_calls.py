@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bound_tree.effects import SessionFunction
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
@@ -26,7 +26,7 @@ class SessionRowCall:
     `run` has the same contract as in :class:`aurora_mysql.sql.bound_tree.effects.SessionCall`.
     """
 
-    run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]]
+    run: SessionFunction
     per_row: bool = True
 
     async def evaluate(

@@ -7,7 +7,6 @@ import re
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from functools import lru_cache
-from typing import Any
 
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import Converter, Warn, converter
@@ -63,7 +62,7 @@ def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules, zone
     # Unlike a column, a TIMESTAMP variable holds local time, so only a string with an offset is converted.
     check = converter(column, strict=strict, dates=dates)
 
-    def convert(value: Any, row: int, warn: Warn) -> Any:
+    def convert(value: Value, row: int, warn: Warn) -> Value:
         if isinstance(value, str):
             parsed, is_complete = read_datetime(value, zone)
             value = parsed if is_complete else value

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
 from aurora_mysql.core._native import PacketEncoder, RowSpool
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -40,7 +39,9 @@ class RowQuery:
 
     async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool:
         """Run the query for a caller that accepts a large result in a spool."""
-        run_general: Any = getattr(self.general, "run_spooled", self.general.run)
+        run_general: Callable[..., Awaitable[Result | RowSpool]] = getattr(
+            self.general, "run_spooled", self.general.run
+        )
         result: Result | RowSpool = await self._try_run(ctx, tx, params) or await run_general(ctx, tx, params)
         return result
 

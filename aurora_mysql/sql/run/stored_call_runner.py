@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import duckdb
 
@@ -60,13 +60,13 @@ class StoredCallRunner:
             warnings = list(ctx.warnings)
             failure: duckdb.Error | None = None
             try:
-                result: Any = await run(self.bind(params))
+                result = await run(self.bind(params))
             except duckdb.Error as error:
                 failure = error  # may be caused by missing call results
             if not results.missed:
                 if failure is not None:
                     raise failure
-                return result  # type: ignore[no-any-return]
+                return result
             ctx.warnings[:] = warnings
             call_site, missing = results.pending()
             call = self._select.stored_calls[call_site]

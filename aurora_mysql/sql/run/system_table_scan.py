@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any
 
 import pyarrow as pa
 
@@ -26,14 +25,14 @@ async def load_system_tables(
     ctx: SessionContext,
     services: InstanceServices,
     params: Sequence[Value] | None = None,
-) -> dict[str, Any] | None:
+) -> dict[str, pa.Table | ViewedTable] | None:
     """Return the Arrow tables to register for one execution, or None if there are none.
 
     With the statement's `params`, rows that its conditions exclude may be missing.
     """
     if not uses:
         return None
-    tables: dict[str, Any] = {}
+    tables: dict[str, pa.Table | ViewedTable] = {}
     time_slice = TimeSlice(ctx)
     for use in uses:
         if isinstance(use, ViewedTable):
@@ -55,7 +54,7 @@ async def load_system_tables(
     return tables
 
 
-def _build_array(values: list[Any], kind: Any) -> Any:
+def _build_array(values: list[Value], kind: pa.DataType) -> pa.Array:
     """Return an Arrow array, with "?" for each byte of a text that is not UTF-8, as in a statement with binary data."""
     try:
         return pa.array(values, type=kind)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, WIDE_CHARSETS
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
@@ -84,7 +83,7 @@ class TrimmedItem:
     operation: str
     type: SqlType
     args: Sequence[TrimmedItem] = ()
-    value: Any = MISSING
+    value: Value = MISSING
     param_index: int | None = None
     #: The maximum length, if the expression states it.
     chars: int | None = None
@@ -141,7 +140,7 @@ class Lengths:
             return max(1, fixed - (t.kind != "uint"))
         return max(1, _scale(e), min(self._compute_precision(e), _MAX_PRECISION))
 
-    def _value(self, e: TrimmedItem) -> Any:
+    def _value(self, e: TrimmedItem) -> Value:
         if e.param_index is None:
             return e.value
         self.used_params.add(e.param_index)

@@ -6,7 +6,6 @@ import datetime as dt
 import re
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
 from aurora_mysql.catalog.values.text_format import format_time
@@ -121,7 +120,7 @@ def format_variable(value: Value) -> str:
     return f"{value:f}" if isinstance(value, Decimal) else str(value)
 
 
-def value_type(value: Any) -> types.SqlType:
+def value_type(value: Value) -> types.SqlType:
     """Return the SQL type of a Python value, such as that of a user variable."""
     if value is None:
         return types.NULL
@@ -146,7 +145,7 @@ def value_type(value: Any) -> types.SqlType:
     return types.STRING
 
 
-def convert_year(value: Any) -> Any:
+def convert_year(value: Value) -> Value:
     """Convert a literal compared with a YEAR as the column would store it: 98 is 1998, '0' is 2000, 0 stays 0."""
     year = literal_number(value) if isinstance(value, str) else value
     if year not in range(100) or (not year and value not in ("0", "00")):

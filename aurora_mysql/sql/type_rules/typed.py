@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: The `value` of an expression that is not a literal.
-MISSING: Any = object()
+MISSING = object()
 
 
 class _HasType:
@@ -24,7 +25,7 @@ class Typed(_HasType):
     """The facts about an expression that decide how operations convert it."""
 
     #: The value, if the expression is a literal. That of a parameter holds only for the first execution.
-    value: Any = MISSING
+    value: Value = MISSING
     #: For a parameterized literal, its index among the statement's literals.
     param_index: int | None = None
     #: The value of that parameter is a part of the plan's cache key.
@@ -52,7 +53,7 @@ class Typed(_HasType):
         return self.value is not MISSING
 
     @property
-    def constant(self) -> Any:
+    def constant(self) -> Value:
         """The value of a literal that is the same in every execution of the plan, or else None."""
         return self.value if self.is_literal and (self.is_pinned or self.param_index is None) else None
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
@@ -37,7 +35,7 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
     context.pin_literals(node.args["path"])
     context.pin_literals(node.args["schema"])
     columns: list[tuple[str, SqlType]] = []
-    specification = [node.args["path"].name, _columns(node.args["schema"], columns, context.settings)]
+    specification: list[object] = [node.args["path"].name, _columns(node.args["schema"], columns, context.settings)]
     check_column_names([name for name, _ in columns], len(columns))
     for name, _ in columns:
         if name.endswith(" "):
@@ -46,9 +44,11 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
     return JsonTable(relation, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
 
 
-def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], settings: SessionSettings) -> list[dict[str, Any]]:
+def _columns(
+    schema: exp.Expression, out: list[tuple[str, SqlType]], settings: SessionSettings
+) -> list[dict[str, object]]:
     """Return the column specification for the UDF, and append the visible columns to `out`."""
-    items: list[dict[str, Any]] = []
+    items: list[dict[str, object]] = []
     for column in schema.expressions:
         nested = column.args.get("nested_schema")
         path = column.args.get("path")
@@ -63,7 +63,7 @@ def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], settings: S
             continue
         t, item = _type(column.args["kind"])
         if t.kind == "string":
-            t = _declare_string(column, item["length"], settings.collation_connection)
+            t = _declare_string(column, _read_length(column.args["kind"]), settings.collation_connection)
         item |= {"name": name, "path": path.name}
         if t.temporal and settings.zone_name != "UTC":
             item["time_zone"] = settings.zone_name
@@ -76,6 +76,10 @@ def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], settings: S
         items.append(item)
         out.append((name, t))
     return items
+
+
+def _read_length(kind: exp.DataType) -> int:
+    return int(kind.expressions[0].name) if kind.expressions else 0
 
 
 def _declare_string(column: exp.Expression, length: int, connection: str) -> SqlType:
@@ -92,7 +96,7 @@ def _collation(column: exp.Expression) -> str | None:
     return get_charset(column.args["charset"]).default_collation if column.args.get("charset") else None
 
 
-def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, Any]]:
+def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, object]]:
     name = kind.this.value if isinstance(kind.this, exp.DataType.Type) else str(kind.this)
     arguments = [int(p.name) for p in kind.expressions]
     unsigned = name.startswith("U") and name[1:] in _INTEGERS
@@ -113,7 +117,7 @@ def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, Any]]:
     if base in ("DOUBLE", "FLOAT"):
         return types.DOUBLE, {"kind": "double"}
     if base in _STRING_TYPES:
-        return SqlType("string"), {"kind": "string", "length": arguments[0] if arguments else 0}
+        return SqlType("string"), {"kind": "string", "length": _read_length(kind)}
     if base.endswith(("BINARY", "BLOB")):
         length = (arguments[0] if arguments else int(base == "BINARY")) if base.endswith("BINARY") else 0
         if length > (limit := 255 if base == "BINARY" else 65_535):

@@ -17,6 +17,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
 from aurora_mysql.sql.bind.row_forms.conversions import to_double, to_int, to_json, to_text
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, require
+from aurora_mysql.sql.bind.rules import SyntaxRule
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -26,6 +27,7 @@ from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import FUNCTIONS, Function, Rules, Volatility
 from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     as_searched,
@@ -38,7 +40,6 @@ from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Binds the call of a `special` function from its syntax tree, usually by way of `make_call`.
-SyntaxRule = Callable[[Binder, Any, Scope], BoundExpr]
 #: Checks a call and completes its type, facts or keywords. It may instead return a finished node that replaces it.
 BindRule = Callable[[Binder, FunctionCall], BoundExpr | None]
 #: Returns the row form of a call, or raises `NoRowFormError`.
@@ -117,7 +118,7 @@ def bind_call(binder: Binder, function: Function, args: Sequence[BoundExpr], nam
 
 
 def make_call(
-    binder: Binder, name: str, t: SqlType, args: Sequence[BoundExpr], /, *keywords: Any, **facts: Any
+    binder: Binder, name: str, t: SqlType, args: Sequence[BoundExpr], /, *keywords: Value, **facts: Any
 ) -> FunctionCall:
     """Return a call of type `t` with its row form. `facts` are further fields of the node."""
     e = FunctionCall(name, t, args, keywords=keywords, **facts)
@@ -191,7 +192,7 @@ def find_body(e: FunctionCall) -> PythonFunction | None:
         return None
     more = [*function.list_defaults(len(e.args)), *implicit] if implicit else []
 
-    def call_body(run: Run, *arguments: Any) -> Any:
+    def call_body(run: Run, *arguments: Value) -> Value:
         if not handles_null and None in arguments:
             return None
         result = evaluate(*arguments, *(warning_token(run.ctx, None) if one is ... else one for one in more))

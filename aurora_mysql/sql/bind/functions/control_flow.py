@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, ZeroDate
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import mysql_error
@@ -20,6 +18,7 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.functions.scalar.control_flow import measure_datetime_literal, measure_datetime_type
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.udf.registry import find_udf
@@ -81,7 +80,7 @@ def _build_extreme_date(e: FunctionCall, *, is_stored: bool) -> Expr:
     has_time = any(arg.type.kind == "datetime" for arg in e.args)
     lengths = [0 if arg.type.kind == "string" and arg.is_literal else measure_datetime_type(arg.type) for arg in e.args]
 
-    def choose(_: tree.Run, *values: Any) -> object:
+    def choose(_: tree.Run, *values: Value) -> object:
         texts, dates = values[:count], [date for date in values[count:] if date is not None]
         if len(dates) < count and not is_stored:
             raise tree.RestartInDuckDB  # a query's number of warnings must not depend on its executor

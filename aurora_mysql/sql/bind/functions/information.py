@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
+from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
@@ -18,7 +18,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import to_double, to_int
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.effects import SessionCall
+from aurora_mysql.sql.bound_tree.effects import SessionCall, SessionFunction
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
@@ -52,19 +52,21 @@ def _bind_value(binder: Binder, e: FunctionCall) -> BoundExpr:
     return result
 
 
-def _add_row_call(context: BindContext, e: FunctionCall, run: Callable[..., Awaitable[Any]]) -> None:
+def _add_row_call(context: BindContext, e: FunctionCall, run: SessionFunction) -> None:
     """Let `run` compute the call for each row. The keyword is its number among the statement's row calls."""
     e.keywords = (len(context.stored_calls),)
     context.stored_calls.append(SessionRowCall(run))
 
 
-def _call_from_row_program(e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Any]]) -> BoundExpr:
+def _call_from_row_program(
+    e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Value]]
+) -> BoundExpr:
     function = PythonFunction(lambda run, *values: call(None, run.ctx, list(values)), may_wait=True)
     e.row_form = tree.PythonCall(e.type, tuple(operands), function=function, is_stateful=True)
     return e
 
 
-async def _store_for_row(_: Any, ctx: SessionContext, values: list[int | None]) -> int | None:
+async def _store_for_row(_: Engine | None, ctx: SessionContext, values: list[int | None]) -> int | None:
     store_insert_id(ctx, values[0])
     return values[0]
 
@@ -97,7 +99,7 @@ def _build_last_insert_id(_: BindContext, e: FunctionCall) -> Expr:
 row_rule("benchmark")(lambda _, e: tree.Constant(e.type, value=0))
 
 
-async def _sleep_for_row(_: Any, ctx: SessionContext, values: list[Any]) -> int:
+async def _sleep_for_row(_: Engine | None, ctx: SessionContext, values: list[Value]) -> int:
     if values[0] is None or values[0] < 0:
         raise mysql_error(1210, "sleep")
     await sleep(ctx, values[0], alone=False)
@@ -125,7 +127,7 @@ def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     """The call runs once before the query, unless its arguments read rows."""
     context, function = binder.context, partial(SESSION_CALLS[e.operation], binder.context.plan_ctx.services)
 
-    async def run(_: Any, ctx: SessionContext, values: list[Any]) -> Any:
+    async def run(_: Engine | None, ctx: SessionContext, values: list[Value]) -> Value:
         return await function(ctx, *values)
 
     if context.written_value:

@@ -6,7 +6,6 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from sqlglot import exp
 
@@ -238,7 +237,7 @@ def _build_json_object(context: BindContext, e: FunctionCall) -> Expr:
     body = find_body(e)
     assert body is not None
 
-    def unquote_keys(run: Run, *arguments: str) -> Any:
+    def unquote_keys(run: Run, *arguments: str) -> object:
         return body.call(run, *(one if at % 2 else json.loads(one) for at, one in enumerate(arguments)))
 
     return call(e.type, opcodes.Json.OBJECT, *operands, fallback=PythonFunction(unquote_keys))

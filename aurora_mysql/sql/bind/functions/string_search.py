@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from sqlglot import exp
 
@@ -40,6 +39,7 @@ from aurora_mysql.sql.functions.scalar.string_search import (
     find_set_definition,
     is_sensitive_language,
 )
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import MAX_CAST_LENGTH
 from aurora_mysql.sql.type_rules.collations import (
@@ -140,10 +140,10 @@ def _build_regexp(context: BindContext, e: FunctionCall) -> Expr:
     function, values = FUNCTIONS[e.operation], convert_arguments(e)
     evaluate, variables = function.evaluate, context.plan_ctx.services.variables
     assert evaluate is not None
-    defaults: Sequence[Any] = function.list_defaults(len(values))
+    defaults: Sequence[Value] = function.list_defaults(len(values))
     case = "" if parameters.is_case_sensitive(list(map(as_searched, e.args))) else "i"
 
-    def search(run: Run, *arguments: Any) -> Any:
+    def search(run: Run, *arguments: Value) -> Value:
         if None in arguments:
             return None
         *leading, flags = *arguments, *defaults

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
@@ -67,7 +65,7 @@ def _build_concat(context: BindContext, e: FunctionCall) -> Expr:
     name, body = e.operation, find_body(e)
     assert body is not None
 
-    def join(run: Run, *arguments: str | None) -> Any:
+    def join(run: Run, *arguments: str | None) -> object:
         sizes = [len(text.encode()) for text in arguments if text is not None]
         if name == "concat_ws" and arguments[0] is not None:
             sizes[0] *= len(sizes) - 2

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from decimal import Decimal
-from typing import Any
 
 from sqlglot import exp
 
@@ -36,7 +35,7 @@ _PLAIN_OPERATIONS = (exp.Predicate, exp.Add, exp.Sub, exp.Mul, exp.Div)
 _MAX_TYPED_LITERAL_CHARS = 1 << 16
 
 
-def bind_constant(t: SqlType, value: Any) -> BoundLiteral:
+def bind_constant(t: SqlType, value: Value) -> BoundLiteral:
     return BoundLiteral("literal", t, value=value, row_form=tree.Constant(t, value=value))
 
 

@@ -6,8 +6,6 @@ rest is expanded item by item and pinned in the plan.
 
 from __future__ import annotations
 
-from typing import Any, cast
-
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
@@ -83,9 +81,10 @@ def _find_mixed_values(context: BindContext, node: exp.In) -> tuple[Value, ...] 
     return _pinned_list(context, only.expressions[0])
 
 
-def _pinned_list(context: BindContext, first: exp.Expression) -> tuple[Any, ...]:
+def _pinned_list(context: BindContext, first: exp.Expression) -> tuple[Value, ...]:
     context.plan_ctx.pinned_params.add(first.meta["param"])
-    return cast("tuple[Any, ...]", context.plan_ctx.params[first.meta["param"]])
+    items: tuple[Value, ...] = context.plan_ctx.params[first.meta["param"]]
+    return items
 
 
 def _is_short_decimal(t: types.SqlType) -> bool:

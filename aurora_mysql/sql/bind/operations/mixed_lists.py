@@ -10,7 +10,6 @@ import datetime as dt
 import math
 from collections.abc import Sequence
 from decimal import Context, Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.errors import MySQLError
@@ -78,7 +77,7 @@ class _ValueGroups:
         else:
             self._groups.setdefault("text", []).append(value.encode().hex())
 
-    def _as_number(self, value: Value) -> Any:
+    def _as_number(self, value: Value) -> Value:
         if isinstance(value, str):
             if len(self._warnings) < MAX_WARNINGS and (message := number_warning(value)):
                 self._warnings.append(message)

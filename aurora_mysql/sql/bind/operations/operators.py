@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
 
 from sqlglot import exp
 
@@ -43,6 +42,7 @@ from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.parse.fingerprint import count_digits
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import (
     derive_arithmetic_type,
@@ -158,7 +158,7 @@ def _handle_zero_divisor(context: BindContext, t: SqlType, body: Callable[..., o
     """Return the function that gives NULL for a zero divisor, and leaves other divisors to `body`."""
     warns, is_double = SqlMode.ERROR_FOR_DIVISION_BY_ZERO in context.settings.sql_mode, t.kind == "double"
 
-    def divide(run: Run, dividend: Any, divisor: Any) -> object:
+    def divide(run: Run, dividend: Value, divisor: Value) -> object:
         if dividend is None or divisor is None:
             return None
         if divisor and body is not None:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import partial
-from typing import Any
 
 from sqlglot import exp
 
@@ -56,7 +55,7 @@ def bind_session_value(
     return e
 
 
-def _bind_variable(binder: Binder, operation: str, value: Any, read: SessionSource) -> BoundExpr:
+def _bind_variable(binder: Binder, operation: str, value: Value, read: SessionSource) -> BoundExpr:
     """Bind a variable with the type of its current `value`."""
     if value is None:
         return bind_constant(types.NULL, None)
@@ -169,20 +168,20 @@ def _assign(name: str, t: SqlType, run: Run, value: Value) -> Value:
     return value
 
 
-def _to_exact(value: Any) -> int | Decimal:
+def _to_exact(value: object) -> int | Decimal:
     if isinstance(value, int | Decimal):
         return value
     number = _to_double(value)
     return int(number) if number.is_integer() else Decimal(repr(number))
 
 
-def _to_double(value: Any) -> float:
+def _to_double(value: object) -> float:
     if isinstance(value, dt.date | dt.timedelta):
         value = format_variable(value).translate(dict.fromkeys(map(ord, "-: ")))
     return float(value) if isinstance(value, int | Decimal | float) else leading_number(format_variable(value))[0]
 
 
-_CONVERTERS: dict[str, Callable[[Any], Value]] = {
+_CONVERTERS: dict[str, Callable[[Value], Value]] = {
     "int": _to_exact,
     "uint": _to_exact,
     "decimal": lambda value: Decimal(_to_exact(value)),

@@ -6,7 +6,6 @@ import datetime as dt
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from sqlglot import exp
 
@@ -34,6 +33,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import warn_conversion
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import common_collation
 from aurora_mysql.sql.type_rules.comparisons import (
@@ -152,8 +152,8 @@ def _compare_with_zero(operator: ComparisonOperator, order: Expr, operands: Sequ
     return share(operands, tree.Or(types.BOOL, (test, tree.And(types.BOOL, tuple(map(is_null, operands))))))
 
 
-def _convert_literal(convert: Callable[[Any], Any], warning_for: Callable[[Any], str]) -> PythonFunction:
-    def call_converter(run: Run, text: str) -> Any:
+def _convert_literal(convert: Callable[[Value], Value], warning_for: Callable[[Value], str]) -> PythonFunction:
+    def call_converter(run: Run, text: str) -> Value:
         if message := warning_for(text):
             warn_conversion(run.ctx, message)
         return convert(text)
@@ -212,7 +212,7 @@ def _to_numeric(context: BindContext, operator: ComparisonOperator, e: BoundExpr
         is_whole = tree.Comparison(types.BOOL, (value, constant(100)), operator=">=")
         return tree.Case(types.INT, (is_whole, value, year)) if e.type.kind == "int" else year
     if e.type.kind == "string" and e.is_literal and (t.integral or t.kind == "decimal"):
-        convert: Callable[[Any], Any] = literal_number
+        convert: Callable[[Value], Value] = literal_number
         if t.kind == "decimal":
             convert = partial(literal_decimal, whole_digits=t.precision - t.scale, scale=t.scale)
         return cast(

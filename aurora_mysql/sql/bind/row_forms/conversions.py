@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from operator import methodcaller
-from typing import Any
 
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
@@ -22,6 +21,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
 from aurora_mysql.sql.context.statement_values import statement_time
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
@@ -39,7 +39,7 @@ def cast(t: SqlType, value: Expr, opcode: Opcode, *, fallback: PythonFunction | 
     return tree.Cast(t, (value,), opcode=opcode, fallback=fallback)
 
 
-def udf(name: str, *more: Any, warns: bool = False) -> PythonFunction:
+def udf(name: str, *more: object, warns: bool = False) -> PythonFunction:
     """Return the Python function to which DuckDB's form of the same operation leaves unusual values."""
     return python(find_udf(name), *more, warns=warns)
 
@@ -50,7 +50,7 @@ def call_udf(t: SqlType, name: str, *operands: Expr | int | str, warns: bool = F
     return tree.PythonCall(t, values, function=udf(name, warns=warns))
 
 
-def compute(t: SqlType, function: Callable[..., Any], *operands: Expr) -> Expr:
+def compute(t: SqlType, function: Callable[..., Value], *operands: Expr) -> Expr:
     """Return the call of a quick Python function that depends only on its arguments, and is NULL if one of them is."""
     return tree.PythonCall(t, operands, function=python(function))
 

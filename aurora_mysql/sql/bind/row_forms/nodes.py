@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Opcode
@@ -11,6 +10,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import warning_token
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -54,10 +54,10 @@ def _is_plain(value: Expr) -> bool:
     return isinstance(value, tree.ColumnRef | tree.Constant | tree.Parameter)
 
 
-def python(function: Callable[..., Any], *more: Any, warns: bool = False) -> PythonFunction:
+def python(function: Callable[..., Value], *more: object, warns: bool = False) -> PythonFunction:
     """Return the call of a function with `more` arguments, and then with the session's token if it `warns`."""
 
-    def call_function(run: Run, *arguments: Any) -> Any:
+    def call_function(run: Run, *arguments: Value) -> Value:
         if None in arguments:
             return None
         return function(*arguments, *more, *([warning_token(run.ctx, None)] if warns else ()))
@@ -65,8 +65,8 @@ def python(function: Callable[..., Any], *more: Any, warns: bool = False) -> Pyt
     return PythonFunction(call_function, is_pure=not warns)
 
 
-def failure(errno: int, *details: Any) -> PythonFunction:
-    def fail(*_: Any) -> None:
+def failure(errno: int, *details: object) -> PythonFunction:
+    def fail(*_: object) -> None:
         raise mysql_error(errno, *details)
 
     return PythonFunction(fail)

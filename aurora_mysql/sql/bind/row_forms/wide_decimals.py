@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from decimal import ROUND_HALF_UP, Context, Decimal
 from functools import partial
-from typing import Any
 
 from aurora_mysql.catalog.values.wide_decimal import SCALE, from_bignum, to_bignum
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.row_forms.nodes import python
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import find_udf
 
@@ -30,7 +30,7 @@ def call_wide(t: SqlType, name: str, numbers: Sequence[Expr], *options: Expr) ->
     return tree.PythonCall(t, (*numbers, *options), function=function)
 
 
-def _call_wide(function: Callable[..., str], count: int, t: SqlType, *arguments: Any) -> Decimal:
+def _call_wide(function: Callable[..., str], count: int, t: SqlType, *arguments: Value) -> Decimal:
     result = function(*(to_bignum(Decimal(number)) for number in arguments[:count]), *arguments[count:])
     return _calculate("plus", t.scale, from_bignum(result))
 

@@ -8,7 +8,7 @@ import types
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from aurora_mysql.catalog.model import Catalog, Column, ColumnType, Table
 from aurora_mysql.engine.engine import Engine
@@ -184,7 +184,7 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
     level, size_bytes = gc.get_referents(plan), 0
     while level and len(seen) < _MAX_OBJECTS:
         found = dict(zip(map(id, level), level, strict=True))
-        new, owners = found.keys() - seen, list[Any]()
+        new, owners = found.keys() - seen, list[object]()
         seen |= new
         for obj in map(found.__getitem__, new):
             kind = obj.__class__

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
@@ -13,13 +12,15 @@ from aurora_mysql.sql.result import Value
 
 #: The most plans that differ only in the spelling of their result columns' names.
 _MAX_SPELLINGS = 8
+#: A statement's text without its literals, followed by all else that its plan depends on.
+PlanKey = tuple[Hashable, ...]
 
 
 @dataclass(slots=True)
 class _Variants:
     pinned: tuple[int, ...] = ()
     sized: tuple[int, ...] = ()
-    plans: dict[tuple[Any, ...], CachedPlan] = field(default_factory=dict)
+    plans: dict[tuple[Hashable, int], CachedPlan] = field(default_factory=dict)
 
 
 class PlanCache:
@@ -28,14 +29,12 @@ class PlanCache:
 
     def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
         self._variants = variants
-        self._entries: GenerationalCache[tuple[Any, ...], _Variants] = GenerationalCache(
+        self._entries: GenerationalCache[PlanKey, _Variants] = GenerationalCache(
             memory, _weigh, lambda key, _: str(key[0])
         )
         self.hits = self.misses = 0
 
-    def get(
-        self, key: tuple[Any, ...], params: Sequence[Value], statement: Statement | None = None
-    ) -> CachedPlan | None:
+    def get(self, key: PlanKey, params: Sequence[Value], statement: Statement | None = None) -> CachedPlan | None:
         """Return the plan for `params`. One that depends on its spelling is found only with a matching `statement`."""
         entry = self._entries.get(key)
         if entry is not None:
@@ -50,7 +49,7 @@ class PlanCache:
 
     def put(
         self,
-        key: tuple[Any, ...],
+        key: PlanKey,
         params: Sequence[Value],
         pinned: set[int],
         plan: CachedPlan,
@@ -72,5 +71,5 @@ class PlanCache:
         self._entries.put(key, entry)
 
 
-def _weigh(key: tuple[Any, ...], entry: _Variants) -> tuple[int, Collection[CachedPlan]]:
-    return ENTRY_BYTES + len(key[0]), entry.plans.values()
+def _weigh(key: PlanKey, entry: _Variants) -> tuple[int, Collection[CachedPlan]]:
+    return ENTRY_BYTES + len(str(key[0])), entry.plans.values()

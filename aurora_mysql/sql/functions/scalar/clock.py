@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 from sqlglot import exp
 
@@ -36,11 +35,15 @@ def _derive_current_type(kind: str, args: Sequence[Typed]) -> SqlType:
 
 
 def _current(
-    kind: str, *names: str, utc: bool = False, volatility: Volatility = Volatility.STABLE, **properties: Any
+    kind: str,
+    *names: str,
+    utc: bool = False,
+    volatility: Volatility = Volatility.STABLE,
+    nullable: bool = True,
 ) -> None:
     """Register a function that returns the statement's start time as a `kind`: datetime, date or time."""
     arity, returns = 0 if kind == "date" else (0, 1), partial(_derive_current_type, kind)
-    declare(*names, arity=arity, returns=returns, pins=FIRST, volatility=volatility, **properties)
+    declare(*names, arity=arity, returns=returns, pins=FIRST, volatility=volatility, nullable=nullable)
     READS_UTC[names[0]] = utc
 
 

@@ -8,7 +8,6 @@ import hashlib
 import os
 import zlib
 from functools import partial
-from typing import Any
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.padding import PKCS7
@@ -147,7 +146,7 @@ ENCRYPTION_MODE = Implicit("VARCHAR")
 _aes = partial(builtin, args=(BYTES, BYTES, BYTES, ENCRYPTION_MODE), max_args=6, returns=types.BINARY)
 
 
-def _cipher(key: bytes, vector: bytes, mode: str, function: str) -> Cipher[Any]:
+def _cipher(key: bytes, vector: bytes, mode: str, function: str) -> Cipher[modes.ECB | modes.CBC]:
     """Fold a key of any length to the cipher's, as MySQL does. Raises 1882 if the vector is too short."""
     _, bits, block_mode = mode.split("-")
     folded = bytearray(int(bits) // 8)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any
+from typing import Unpack
 
 from sqlglot import exp
 
@@ -18,7 +18,15 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.parameters import ANY
-from aurora_mysql.sql.functions.registry import FIRST, UNLIMITED, Volatility, builtin, declare, special
+from aurora_mysql.sql.functions.registry import (
+    FIRST,
+    UNLIMITED,
+    CommonProperties,
+    Volatility,
+    builtin,
+    declare,
+    special,
+)
 from aurora_mysql.sql.parse.ddl.printer import quote_account
 from aurora_mysql.sql.parse.dialect import DEFAULT_OF
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -31,7 +39,7 @@ _Reader = Callable[[PlanContext], Callable[[SessionContext], Value]]
 #: The functions without arguments, by name. The flag marks a string with the coercibility of a system constant.
 SESSION_VALUES: dict[str, tuple[_Reader, bool]] = {}
 #: The functions that may block, by name. Each takes the services, the session and the arguments.
-SESSION_CALLS: dict[str, Callable[..., Awaitable[Any]]] = {}
+SESSION_CALLS: dict[str, Callable[..., Awaitable[Value]]] = {}
 
 
 def _session_value(
@@ -40,7 +48,7 @@ def _session_value(
     reader: _Reader,
     volatility: Volatility = Volatility.STABLE,
     system: bool = False,
-    **properties: Any,
+    **properties: Unpack[CommonProperties],
 ) -> None:
     """Register a function without arguments. `system`: its string has the coercibility of a system constant."""
     declare(*names, arity=0, returns=t, volatility=volatility, **properties)
@@ -116,16 +124,16 @@ _action("benchmark", arity=2, args=(ANY, ANY), sql="CAST(0 AS BIGINT)")
 _action("sleep", arity=1, pins=FIRST)
 
 
-def declare_session_call(run: Callable[..., Awaitable[Any]], arity: int | tuple[int, int], *names: str) -> None:
+def declare_session_call(run: Callable[..., Awaitable[Value]], arity: int | tuple[int, int], *names: str) -> None:
     """Register `run(services, ctx, *arguments)`, which returns an integer."""
     _action(*names, arity=arity)
     SESSION_CALLS[names[0]] = run
 
 
-def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
+def _lock_function(name: str, arity: int, call: Callable[..., Value]) -> None:
     """Register `call(engine, ctx, *arguments)`."""
 
-    async def run(services: InstanceServices, ctx: SessionContext, *values: Value) -> Any:
+    async def run(services: InstanceServices, ctx: SessionContext, *values: Value) -> Value:
         result = call(services.engine, ctx, *values)
         return await result if isinstance(result, Awaitable) else result
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.registry import special
 from aurora_mysql.sql.parse.tokens.keywords import INTERVAL_UNITS
+from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.type_rules.typed import Typed
@@ -30,7 +30,7 @@ special("timestampadd", arity=3)
 special("timestampdiff", arity=3)
 
 
-def unit_name(node: Any) -> str:
+def unit_name(node: Node) -> str:
     """Return the interval unit that `node` names. Raises 1064 for an unknown one."""
     name = str(node.name).upper().removeprefix("SQL_TSI_")
     if name not in INTERVAL_UNITS:

@@ -14,14 +14,22 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar, Unpack
 
 import regex
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit, Parameter
-from aurora_mysql.sql.functions.registry import SAME_STRING, Function, builtin, first_length, unbounded_length
+from aurora_mysql.sql.functions.registry import (
+    SAME_STRING,
+    BuiltinProperties,
+    Function,
+    builtin,
+    first_length,
+    unbounded_length,
+)
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
@@ -184,7 +192,7 @@ def _find_match(
     """Return the `occurrence`-th match at or after the 1-based position `start`."""
     compiled = _compile(pattern, flags)
 
-    def search(**options: Any) -> regex.Match[str] | None:
+    def search(**options: object) -> regex.Match[str] | None:
         matches = enumerate(compiled.compiled.finditer(value, start - 1, **options), 1)
         return next((match for count, match in matches if count >= occurrence), None)
 
@@ -195,11 +203,12 @@ def _find_match(
 TIME_LIMIT, SESSION_TOKEN = Implicit("BIGINT"), Implicit("BIGINT")
 
 
-def _regexp_function(name: str, *parameters: Parameter, **properties: Any) -> Callable[[Callable[..., Any]], Function]:
+def _regexp_function(
+    name: str, *parameters: Parameter, **properties: Unpack[BuiltinProperties]
+) -> Callable[[Callable[..., Value]], Function]:
     """Register a function of a string, a pattern, `parameters` and flags that override the collation."""
-    return builtin(
-        name, args=(STRING, STRING, *parameters, STRING, TIME_LIMIT, SESSION_TOKEN), compares=slice(2), **properties
-    )
+    properties["compares"] = slice(2)
+    return builtin(name, args=(STRING, STRING, *parameters, STRING, TIME_LIMIT, SESSION_TOKEN), **properties)
 
 
 def has_match(value: str, pattern: str, flags: str = "", limit: int = 0, session: int = 0) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
+from typing import AnyStr
 
 from sqlglot import exp
 
@@ -29,7 +29,7 @@ from aurora_mysql.sql.udf.registry import udf
 MAX_POSITION = 2**31 - 1
 
 
-def _substring(value: Any, start: int, length: int = MAX_POSITION) -> Any:
+def _substring(value: AnyStr, start: int, length: int = MAX_POSITION) -> AnyStr:
     first = start - 1 if start > 0 else len(value) + start
     return value[first : first + length] if first >= 0 and length > 0 else value[:0]
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 from aurora_mysql.spatial.geometry import EMPTY, FUNCTION_NAME, Geometry, Kind, SpatialError, make_envelope, make_point
 from aurora_mysql.spatial.shape import Shape
@@ -100,7 +99,7 @@ def _get_part(kind: Kind, skipped: int, shape: Shape, number: int = 1) -> Geomet
     """Return the part `number`, counted from 1 after the `skipped` ones, if the geometry is a `kind`."""
     if not 1 <= number <= (_count_parts(kind, skipped, shape) or 0):
         return None
-    part: Any = shape.geometry.parts[skipped + number - 1]
+    part = shape.geometry.parts[skipped + number - 1]
     return part if isinstance(part, Geometry) else make_point(*part)
 
 

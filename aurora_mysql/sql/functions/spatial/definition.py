@@ -9,7 +9,7 @@ import inspect
 import math
 from collections.abc import Callable
 from itertools import chain, cycle
-from typing import Any, TypeVar
+from typing import TypeVar, Unpack
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, Kind, SpatialError, make_line
@@ -17,19 +17,25 @@ from aurora_mysql.spatial.reference_systems import MAX_SRID, PLANE, ReferenceSys
 from aurora_mysql.spatial.shape import Shape, decode_shape
 from aurora_mysql.spatial.wkb import check_stored, write_stored
 from aurora_mysql.sql.functions.parameters import SHAPE, Parameter
-from aurora_mysql.sql.functions.registry import UNLIMITED, Function, ReturnRule, register
+from aurora_mysql.sql.functions.registry import UNLIMITED, CommonProperties, Function, ReturnRule, register
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
-_F = TypeVar("_F", bound=Callable[..., Any])
+_F = TypeVar("_F", bound=Callable[..., object])
 
 
 POINT_RESULT = SqlType("binary", declared=ColumnType("point"))
 
-EVALUATORS: dict[str, Callable[..., Any]] = {}
+EVALUATORS: dict[str, Callable[..., Value]] = {}
 for _duckdb_type in ("BLOB", "VARCHAR", "BIGINT", "DOUBLE", "BOOLEAN"):
     udf(f"my_spatial_{_duckdb_type.lower()}", None, _duckdb_type)(lambda name, *values: EVALUATORS[name](*values))
+
+
+class _SpatialProperties(CommonProperties, total=False):
+    min_args: int
+    max_args: int
 
 
 def spatial(
@@ -37,7 +43,7 @@ def spatial(
     args: tuple[Parameter, ...] = (SHAPE,),
     returns: SqlType | ReturnRule = types.GEOMETRY,
     checks_range: bool = False,
-    **properties: Any,
+    **properties: Unpack[_SpatialProperties],
 ) -> Callable[[_F], _F]:
     """Register the decorated function under each of `names`. `properties` are fields of `Function`.
 
@@ -58,10 +64,10 @@ def spatial(
     return decorate
 
 
-def _make_evaluator(function: Function, compute: Callable[..., Any], checks_range: bool) -> Callable[..., Any]:
+def _make_evaluator(function: Function, compute: Callable[..., object], checks_range: bool) -> Callable[..., Value]:
     name = function.names[0]
 
-    def evaluate(*values: Any) -> Any:
+    def evaluate(*values: Value) -> Value:
         try:
             parameters = chain(function.args, cycle(function.rest))
             arguments = [decode_shape(v) if p is SHAPE else v for v, p in zip(values, parameters, strict=False)]
@@ -81,9 +87,9 @@ def _make_evaluator(function: Function, compute: Callable[..., Any], checks_rang
     return evaluate
 
 
-def _to_sql_value(result: Any, system: ReferenceSystem) -> Any:
+def _to_sql_value(result: object, system: ReferenceSystem) -> Value:
     if isinstance(result, Shape):
-        result, system = result.geometry, result.system
+        system, result = result.system, result.geometry
     if isinstance(result, Geometry):
         stored = write_stored(result, system.srid)
         if result.kind is not Kind.POINT:

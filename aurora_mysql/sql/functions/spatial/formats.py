@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any
+from typing import AnyStr
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.json_format import dump_json
@@ -24,6 +24,7 @@ from aurora_mysql.sql.functions.spatial.definition import (
     find_system,
     spatial,
 )
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.json import parse_argument
 
@@ -64,7 +65,7 @@ def _is_latitude_first(system: ReferenceSystem, options: str) -> bool:
 
 
 def _parse(
-    read: Callable[[Any], Geometry], format_name: str, kind: Kind, source: Any, srid: int = 0, options: str = ""
+    read: Callable[[AnyStr], Geometry], format_name: str, kind: Kind, source: AnyStr, srid: int = 0, options: str = ""
 ) -> Shape:
     system = find_system(srid)
     is_latitude_first = _is_latitude_first(system, options)
@@ -130,7 +131,7 @@ def from_geojson(text: str, option: int = _REJECT_DIMENSIONS, srid: int | None =
     max_length=_MAX_GEOHASH_CHARS,
     slow=True,  # only the DuckDB hook coerces the two forms of arguments
 )
-def geohash(*values: Any) -> str:
+def geohash(*values: Value) -> str:
     """Return the geohash for (point, length) or for (longitude, latitude, length)."""
     *position, max_chars = values
     if len(position) == 1:

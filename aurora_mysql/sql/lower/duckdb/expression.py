@@ -92,7 +92,7 @@ def writes_operand_once(convert: Callable[..., _Converted]) -> Callable[..., _Co
     The operand is bound to a lambda parameter, so it is still evaluated only where the conversion is.
     """
 
-    def converted(e: TypedSql, *options: Any) -> Any:
+    def converted(e: TypedSql, *options: object) -> TypedSql | str:
         if not (e.facts.is_random or duckdb_forms.is_long(e.sql)):
             return convert(e, *options)
         result = convert(replace(e, sql=_VALUE, facts=replace(e.facts, is_random=False)), *options)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
@@ -29,7 +28,7 @@ _VALUE = "listed_"
 _ACCUMULATOR, _LEVEL = "within_", "level_"
 
 
-def folded_operand(builder: Builder, e: TypedSql) -> tuple[str, Callable[[Any], Any]]:
+def folded_operand(builder: Builder, e: TypedSql) -> tuple[str, Callable[[str], str]]:
     """Return the SQL of `e` for a comparison that `can_fold`, and the function that folds a literal to match."""
     collation, case = e.type.collation or CONNECTION_COLLATION, e.one_case
     if case is None:
@@ -38,11 +37,11 @@ def folded_operand(builder: Builder, e: TypedSql) -> tuple[str, Callable[[Any], 
     return bytewise(e.sql), partial(key_in_case, collation=collation, upper=case.upper)
 
 
-def _integers(texts: Any) -> Any:
+def _integers(texts: Sequence[str]) -> list[int]:
     return list(map(int, texts))
 
 
-def _fold_all(fold: Callable[[Any], Any], texts: Any) -> Any:
+def _fold_all(fold: Callable[[str], str], texts: Sequence[str]) -> list[str]:
     """Fold all strings, in one call where possible, because this runs on the event loop."""
     joined = ",".join(texts)
     if joined.isascii() and joined.count(",") == len(texts) - 1:
@@ -50,7 +49,9 @@ def _fold_all(fold: Callable[[Any], Any], texts: Any) -> Any:
     return [fold(text) for text in texts]
 
 
-def _bind_list(builder: Builder, source: ListParameter, convert: Callable[[Any], Any] = list) -> str:
+def _bind_list(
+    builder: Builder, source: ListParameter, convert: Callable[[Sequence[Value]], Sequence[Value]] = list
+) -> str:
     return f"CAST({builder.param(ConvertedParam(source.param_index, convert))} AS {types.duckdb_type(source.type)}[])"
 
 

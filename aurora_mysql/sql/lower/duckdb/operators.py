@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Callable
 from decimal import Decimal
 from functools import partial
-from typing import Any
 
 from aurora_mysql.catalog.collations.keys import (
     collation_key,
@@ -40,6 +40,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 )
 from aurora_mysql.sql.lower.duckdb.facts import WARN, label_warnings, may_warn
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     common_collation,
@@ -66,7 +67,13 @@ from aurora_mysql.sql.udf.numeric import leading_number_text
 from aurora_mysql.sql.udf.temporal_numbers import number_to_datetime
 
 
-def convert_literal(builder: Builder, e: TypedSql, convert: Any, duckdb_type: str, warning_for: Any = None) -> str:
+def convert_literal(
+    builder: Builder,
+    e: TypedSql,
+    convert: Callable[[Value], Value],
+    duckdb_type: str,
+    warning_for: Callable[[Value], str] | None = None,
+) -> str:
     """Apply `convert` to a literal: at bind time if it is a parameter, otherwise now."""
     if e.param_index is not None:
         source = builder.param(
@@ -80,7 +87,7 @@ def convert_literal(builder: Builder, e: TypedSql, convert: Any, duckdb_type: st
         return f"{value:f}"
     if duckdb_type and warning_for is not None and (message := warning_for(e.value)):
 
-        def warn_and_bind(ctx: SessionContext, _: object) -> Any:
+        def warn_and_bind(ctx: SessionContext, _: object) -> object:
             warn_conversion(ctx, message)
             return value
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from aurora_mysql.engine.columnstore.statement_cache import LazyParam
 from aurora_mysql.engine.rows.duckdb_values import to_duckdb_param
@@ -74,5 +74,5 @@ def bind_sources(
     return values
 
 
-def _convert(source: ConvertedParam, value: Value) -> Any:
+def _convert(source: ConvertedParam, value: Value) -> Value:
     return to_duckdb_param(source.convert(value))

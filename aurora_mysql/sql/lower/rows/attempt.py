@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.core._native import Execution, StoreError
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
@@ -167,6 +167,6 @@ class Attempt:
         self.found = Found(outcome, self.execution.found_rows)
         return None
 
-    def answer(self, result: Any, work: int) -> None:
+    def answer(self, result: Value | list[Row], work: int) -> None:
         """Pass on a function's value, or its list of rows."""
-        self.execution.answer(result if result.__class__ is list else [(result,)], work)
+        self.execution.answer(result if type(result) is list else [(result,)], work)

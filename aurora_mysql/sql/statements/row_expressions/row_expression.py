@@ -6,7 +6,6 @@ import contextlib
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -287,7 +286,7 @@ async def evaluate_all_in_duckdb(
     return results
 
 
-def _build_query(node: exp.Expression, table: Table, row: Sequence[Any], ctx: SessionContext) -> exp.Select:
+def _build_query(node: exp.Expression, table: Table, row: Sequence[Value], ctx: SessionContext) -> exp.Select:
     """Build a query that evaluates `node` over one row of `table`, with its literals inline."""
     for literal in node.walk():
         literal.meta.pop("param", None)

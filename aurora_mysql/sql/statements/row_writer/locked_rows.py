@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any
 
 import duckdb
+import pyarrow as pa
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Rows
@@ -95,11 +95,11 @@ async def find_and_lock_rows(
 async def _query_rows(
     tx: Transaction,
     sql: str,
-    params: Sequence[Any],
+    params: Sequence[Value],
     *,
     tables: Sequence[Table],
     latest: bool,
-    relations: Mapping[str, Any] | None,
+    relations: Mapping[str, pa.Table] | None,
     order: Sequence[int],
 ) -> WriteInput:
     """Return the rows of a small table without the setup cost of Arrow. A join can still find very many."""

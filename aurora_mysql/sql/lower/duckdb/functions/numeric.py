@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from typing import Any
 
 from aurora_mysql.sql.bound_tree.analysis import is_random_sequence
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
@@ -143,5 +142,5 @@ def _hash_row(values: list[str]) -> str:
     return f"(hash(hash({', '.join(values)})) / 18446744073709551616)"
 
 
-def _random_seed(_: Any, __: Any) -> int:
+def _random_seed(_: object, __: object) -> int:
     return random.getrandbits(62)

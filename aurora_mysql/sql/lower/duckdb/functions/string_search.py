@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.catalog.collations.keys import has_plain_ascii
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.scalar.regexps import SESSION_TOKEN, TIME_LIMIT, try_native_regex
 from aurora_mysql.sql.functions.scalar.string_search import (
@@ -128,9 +129,9 @@ lowers_call("coercibility")(lambda call: f"CAST({call.node.keywords[0]} AS BIGIN
 class _TimeLimit:
     """The parameter source for regexp_time_limit."""
 
-    variables: Any
+    variables: SystemVariables
 
-    def __call__(self, ctx: Any, _: Any) -> int:
+    def __call__(self, ctx: SessionContext, _: object) -> int:
         limit: int = self.variables.get("regexp_time_limit", ctx)
         return limit
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
@@ -154,7 +153,7 @@ def _lower_replace(call: SqlCall) -> str:
     return evaluate_once(value, lambda once: guarded(once, old, new))
 
 
-def _never_grows(old: Any, new: Any) -> bool:
+def _never_grows(old: object, new: object) -> bool:
     """Return True if replacing `old` by `new` makes no string longer, so that nested calls need no size guard."""
     return isinstance(old, str) and isinstance(new, str) and 0 < len(old.encode()) >= len(new.encode())
 

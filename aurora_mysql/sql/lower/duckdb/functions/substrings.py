@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from aurora_mysql.sql.functions.scalar.numeric import read_constant_integer
@@ -25,7 +26,10 @@ def _lower_substring(call: SqlCall) -> str:
     args = call.args
     if args[0].type.kind != "binary" and all(arg.is_literal and arg.type.kind == "int" for arg in args[1:]):
         # Literals are never negative. Position 0 gives an empty string, as does a position beyond the end.
-        clamps = (lambda start: start if 0 < start < MAX_POSITION else MAX_POSITION, partial(min, MAX_POSITION))
+        clamps: tuple[Callable[[int], int], ...] = (
+            lambda start: start if 0 < start < MAX_POSITION else MAX_POSITION,
+            partial(min, MAX_POSITION),
+        )
         bounds = [
             operators.convert_literal(call.builder, arg, clamp, "BIGINT")
             for arg, clamp in zip(args[1:], clamps, strict=False)
