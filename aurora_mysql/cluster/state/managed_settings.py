@@ -8,18 +8,12 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar, overload
+from typing import Any, Generic, TypeVar
 
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.sealed_files import is_sealed, read_sealed, write_sealed
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
-
-#: The request that makes a process read the files again.
-RELOAD = "reload_settings"
-
-#: The content of one file, or None if the manager has not set it.
-Settings = dict[str, Any] | None
 
 T = TypeVar("T")
 
@@ -34,15 +28,15 @@ class ManagedSettings:
     def __init__(self, directory: DataDir, root: RootKey | None) -> None:
         self._directory, self._root = directory.root / "managed", root
         self._watchers: list[tuple[str, Callable[[Any], None]]] = []
-        self._applied: dict[str, object] = {}
+        self._applied: dict[str, Any] = {}
         self._lock = asyncio.Lock()
 
-    @overload
-    def read(self, name: SettingsName[T]) -> T | None: ...
-    @overload
-    def read(self, name: str) -> Any: ...
-    def read(self, name: str) -> Any:
+    def read(self, name: SettingsName[T]) -> T | None:
         """Return one file's content, or None if there is no such file. Raises ConfigError if it is damaged."""
+        settings: T | None = self._read_file(name)
+        return settings
+
+    def _read_file(self, name: str) -> Any:
         text = read_sealed(self._directory / name, self._root)
         return None if text is None else dict(json.loads(text))
 
@@ -61,11 +55,7 @@ class ManagedSettings:
         except (ConfigError, OSError, ValueError):  # writing repairs the file, or reports the error
             return False
 
-    @overload
-    def watch(self, name: SettingsName[T], apply: Callable[[T | None], None]) -> None: ...
-    @overload
-    def watch(self, name: str, apply: Callable[[Settings], None]) -> None: ...
-    def watch(self, name: str, apply: Callable[[Any], None]) -> None:
+    def watch(self, name: SettingsName[T], apply: Callable[[T | None], None]) -> None:
         """Call `apply` with the file's content now, and whenever :meth:`reload` finds a change."""
         if name not in self._applied:
             self._applied[name] = self.read(name)
@@ -73,10 +63,10 @@ class ManagedSettings:
         apply(self._applied[name])
 
     async def reload(self) -> bool:
-        """Apply the files that have changed. Return True, as the answer to :data:`RELOAD`."""
+        """Apply the files that have changed. Return True, as the answer to the request `reload_settings`."""
         async with self._lock:
             names = list(self._applied)
-            current = await asyncio.to_thread(lambda: {name: self.read(name) for name in names})
+            current = await asyncio.to_thread(lambda: {name: self._read_file(name) for name in names})
             for name, apply in self._watchers:
                 if name in current and current[name] != self._applied[name]:
                     apply(current[name])
