@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from functools import partial
-from typing import Any, ClassVar, TypeVar
+from typing import ClassVar, Protocol, TypeVar
 
 _T = TypeVar("_T")
 
@@ -45,6 +45,10 @@ async def create_on_thread(executor: Executor, create: Callable[[], _T], close: 
         raise
 
 
+class JobWrapper(Protocol):
+    def __call__(self, job: Callable[[], _T], /) -> Callable[[], _T]: ...
+
+
 class ThreadPool(ThreadPoolExecutor):
     """A pool that starts `min_threads` immediately and grows to `max_threads` if the system allows.
 
@@ -55,7 +59,7 @@ class ThreadPool(ThreadPoolExecutor):
     """
 
     #: Wraps each job on the submitting thread. An instance uses this to tell the core which statement a job belongs to.
-    wrap_job: ClassVar[Callable[[Callable[[], Any]], Callable[[], Any]] | None] = None
+    wrap_job: ClassVar[JobWrapper | None] = None
 
     def __init__(self, max_threads: int, name: str, *, min_threads: int = 1) -> None:
         super().__init__(max_threads, thread_name_prefix=name)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.keys import HASHED_TYPES, Key, make_normalizer
@@ -46,7 +45,7 @@ class IndexColumns:
     """Holds the leading columns of an index, and the function that normalizes their values."""
 
     positions: Positions
-    normal: Callable[[Sequence[Any]], Key]
+    normal: Callable[[Sequence[object]], Key]
 
     @classmethod
     def of(cls, table: Table, columns: Sequence[str]) -> IndexColumns | None:
