@@ -1,10 +1,30 @@
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import IO, Any, Literal, TypeAlias, TypeVar, final, overload
+from typing import IO, Any, Literal, Protocol, TypeAlias, TypeVar, TypeVarTuple, final, overload
 
+import pyarrow as pa
+from _typeshed import HasFileno
+
+from aurora_mysql.core.programs.writes import Operation, Request
+from aurora_mysql.core.types import (
+    CollationRules,
+    LinkOptions,
+    LockMode,
+    NativeState,
+    ProgramOptions,
+    ProgramStep,
+    RecordFields,
+    RelayOptions,
+    SessionOptions,
+    Template,
+    WriterOptions,
+)
+
+_Arguments = TypeVarTuple("_Arguments")
+_Result = TypeVar("_Result")
+
+#: SQL values. The class of each depends on its column's type, which no annotation can express.
 _Row: TypeAlias = tuple[Any, ...]
-_State: TypeAlias = Literal["running", "lock_wait", "page_wait", "commit_queued", "committing"]
-_Mode: TypeAlias = Literal["IS", "IX", "KS", "S", "U", "X"]
 #: The id of an owner of locks, and that of its session.
 _Owner: TypeAlias = tuple[int, int]
 #: A point in a transaction's write set, and in the list of its locks.
@@ -15,9 +35,6 @@ _Change: TypeAlias = tuple[_Row, _Row | None, _Row, bool]
 _NetChanges: TypeAlias = tuple[Rows, Rows | None, Rows, bytes]
 #: The type, the body and the flags of a binary log event.
 _Event: TypeAlias = tuple[int, bytes, int]
-#: None for the text itself; a weight table, whether it pads and has plain ASCII; `TableCollation.describe`; or the
-#: replacement of each character.
-_Rules: TypeAlias = tuple[WeightTable, bool, bool] | _Row | dict[str, str] | None
 #: How an inverted index splits a row. See `engine/inverted_indexes.py`.
 _Splitter: TypeAlias = Tokenizer | str | None
 #: See `StoreLayout.schema`.
@@ -30,6 +47,42 @@ _Schema: TypeAlias = tuple[
 ]
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
 _Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
+
+# The core returns plain tuples. These are the fields of the classes with the same names in `core/types.py`.
+_NativeTotals: TypeAlias = tuple[float, float, float, float, int, int, list[tuple[int, float]]]
+_LockEntry: TypeAlias = tuple[_Row, int, int, str, float | None]
+_LockCounts: TypeAlias = tuple[int, int, int, int]
+_LockStatistics: TypeAlias = tuple[int, int, int, int, float, float]
+_WriteCounts: TypeAlias = tuple[int, int, int, int, int, int, int, int]
+_Folded: TypeAlias = tuple[
+    bytes, str, list[object], list[object], list[list[int]], tuple[int, int, int] | None, bool, bool
+]
+_LongStatement: TypeAlias = tuple[
+    str, _Row, _Row, list[list[int]], list[bytes], set[int], set[int], int, tuple[TextRows, tuple[int, int, int]] | None
+]
+_Effects: TypeAlias = tuple[int, int, int | None, int | None, int, object, int]
+_PostgresqlState: TypeAlias = tuple[bool, int | None, bool, bool, object, list[tuple[int, int]]]
+_Departure: TypeAlias = tuple[
+    _Effects,
+    Transaction | None,
+    tuple[bytes, RecordFields] | None,
+    tuple[int, RecordFields] | None,
+    bytes,
+    bytes,
+    bool,
+    str | None,
+]
+_RelayDeparture: TypeAlias = tuple[
+    tuple[bytes, bytes],
+    tuple[bytes, bytes],
+    tuple[bytes, bytes] | None,
+    tuple[bytes, bool, int, bool, bool] | None,
+    float,
+    bool,
+    int,
+    int,
+    int,
+]
 
 FIRST_TEMPORARY_TABLE_ID: int
 #: An ordered index has this much of each sort key.
@@ -67,7 +120,7 @@ class TlsSession:
     def close(self) -> None:
         """Queue the close_notify alert."""
 
-def register_zero_dates(zero_date: type[Any], decode: Callable[[int, int | None], Any]) -> None:
+def register_zero_dates(zero_date: type[object], decode: Callable[[int, int | None], object]) -> None:
     """Set the class of zero dates, and the function that builds one from a day number and a time of day."""
 
 @final
@@ -91,7 +144,7 @@ class Rows(Sequence[_Row]):
 class Projection:
     """Selects values by position. A part's function normalizes them, unless the part's collation can."""
 
-    def __init__(self, parts: Sequence[tuple[int, Collation | None, Callable[[Any], Any] | None]]) -> None: ...
+    def __init__(self, parts: Sequence[tuple[int, Collation | None, Callable[[object], object] | None]]) -> None: ...
     def select(self, rows: Iterable[_Row]) -> Rows: ...
     def extend(self, rows: Iterable[_Row]) -> Rows:
         """Append the selected values to each row."""
@@ -104,22 +157,36 @@ class PacketEncoder:
     """
 
     def __init__(self, formats: Sequence[tuple[int, int, int, int]]) -> None: ...
-    def encode_batch(self, batch: Any, is_binary: bool) -> tuple[bytearray, bytes]:
+    def encode_batch(self, batch: pa.RecordBatch, is_binary: bool) -> tuple[bytearray, bytes]:
         """Encode an Arrow batch from DuckDB without the GIL, and return the fields of `EncodedRows`."""
     def encode_rows(
         self,
-        rows: Iterable[Iterable[Any]],
+        rows: Iterable[Iterable[object]],
         is_binary: bool,
         sequence: int,
         is_utf8: bool,
-        convert: Callable[[Any], Any],
+        convert: Callable[[Any], object],
     ) -> tuple[bytes, int]:
         """Return the packets of the rows, and the next sequence number.
 
         `convert` encodes the strings that aren't sent as valid UTF-8, and replaces objects that no table stores.
         """
 
-def encode_change(change: Any) -> bytes:
+class _TableChange(Protocol):
+    """The attributes of `TableChange` in `redo/record.py`."""
+
+    @property
+    def table_id(self) -> int: ...
+    @property
+    def upserts(self) -> Sequence[_Row] | bytes: ...
+    @property
+    def deletes(self) -> Sequence[_Row] | bytes: ...
+    @property
+    def before(self) -> object: ...
+    @property
+    def transactions(self) -> bytes | None: ...
+
+def encode_change(change: _TableChange) -> bytes:
     """Encode a `TableChange`, in which bytes stand for an Arrow stream. Raise TypeError for an unstorable value."""
 
 def decode_changes(body: bytes) -> tuple[int, list[tuple[Any, ...]], bytes]:
@@ -130,7 +197,7 @@ class NetChange:
     """Coalesces one table's changes. The projections give the normalized keys of its rows and of its deletes."""
 
     def __init__(self, of_rows: Projection, of_deletes: Projection) -> None: ...
-    def add(self, change: Any) -> int:
+    def add(self, change: _TableChange) -> int:
         """Add a `TableChange`, and return the number of rows so far."""
     def merge(self) -> tuple[Rows, Rows]:
         """Return the keys that may be stored already, and the rows to insert after deleting those."""
@@ -150,11 +217,14 @@ class RowEncoder:
     ) -> None: ...
     def encode_images(self, rows: Iterable[_Row]) -> bytes: ...
 
+#: The upserts, their old values, the deleted rows and the transaction numbers of a change.
+_ChangeParts: TypeAlias = tuple[Iterable[_Row], Iterable[_Row | None] | None, Iterable[_Row], bytes | None]
+
 @final
 class RowTransactions:
-    """Holds a commit's transactions, from the upserts, old values, deleted rows and numbers of its changes."""
+    """Holds a commit's transactions."""
 
-    def __init__(self, tables: Sequence[tuple[RowEncoder, Sequence[tuple[Any, Any, Any, bytes | None]]]]) -> None: ...
+    def __init__(self, tables: Sequence[tuple[RowEncoder, Sequence[_ChangeParts]]]) -> None: ...
     def __len__(self) -> int: ...
 
 @final
@@ -258,15 +328,18 @@ class Core:
         """Empty the commit queue, and return its sessions, which Python must take back."""
     def finish_commits(self, sessions: Sequence[int], lsn: int) -> list[tuple[int, bytes]]:
         """Release a visible group's locks and respond. Return the responses for sockets that the core doesn't have."""
-    def take_records(self) -> list[_Row]: ...
-    def take_totals(self) -> list[tuple[_Row, _Row]]:
+    def take_records(self) -> list[RecordFields]: ...
+    def take_totals(self) -> list[tuple[RecordFields, _NativeTotals]]:
         """Return the slowest execution and the totals of each statement that has run without a record."""
-    def take_samples(self) -> list[tuple[int, _State, _Row]]:
+    def take_samples(self) -> list[tuple[int, NativeState, RecordFields]]:
         """Return the session id, state and record of each statement that waits, or ran when a second began."""
-    def describe_holder(self, session_id: int, owner_id: int) -> tuple[float | None, _Row | None]:
+    def describe_holder(self, session_id: int, owner_id: int) -> tuple[float | None, RecordFields | None]:
         """Return the age of an owner's transaction, and the record of its session's current or last statement."""
     def take_hits(self) -> dict[int, int]: ...
     def take_counts(self) -> list[int]: ...
+
+def list_lock_modes() -> list[tuple[LockMode, LockMode, LockMode]]:
+    """Return each mode, with the intention lock that precedes it and the mode that a prepared XA transaction stores."""
 
 @final
 class Locks:
@@ -275,30 +348,30 @@ class Locks:
     def __init__(self, core: Core) -> None: ...
     def allocate_owner_id(self) -> int: ...
     def set_deadlock_detection(self, is_on: bool) -> None: ...
-    def try_acquire(self, owner: _Owner, resource: _Row, mode: _Mode) -> bool: ...
-    def try_acquire_all(self, owner: _Owner, resources: Sequence[_Row], mode: _Mode) -> bool: ...
-    def acquire(self, owner: _Owner, resource: _Row, mode: _Mode, written_rows: int) -> bool:
+    def try_acquire(self, owner: _Owner, resource: _Row, mode: LockMode) -> bool: ...
+    def try_acquire_all(self, owner: _Owner, resources: Sequence[_Row], mode: LockMode) -> bool: ...
+    def acquire(self, owner: _Owner, resource: _Row, mode: LockMode, written_rows: int) -> bool:
         """Take a lock and return True, or queue the request. The caller must then call :meth:`end_wait`."""
     def is_waiting(self, owner: _Owner) -> bool: ...
     def end_wait(self, owner: _Owner, is_abandoned: bool) -> Literal["granted", "deadlock", "timeout"]:
         """Leave the queue. With `is_abandoned`, also give the lock back if it was granted."""
-    def is_free(self, resource: _Row, mode: _Mode) -> bool: ...
-    def get_mode(self, owner: _Owner, resource: _Row) -> _Mode | None: ...
+    def is_free(self, resource: _Row, mode: LockMode) -> bool: ...
+    def get_mode(self, owner: _Owner, resource: _Row) -> LockMode | None: ...
     def release(self, owner: _Owner, resource: _Row, mark: int) -> None: ...
     def release_all(self, owner: _Owner) -> None: ...
     def has_gaps(self, owner: _Owner, table: int) -> bool: ...
     def count_resources(self) -> int: ...
-    def count_held(self, owner: int) -> _Row: ...
-    def list_holders(self, resource: _Row) -> list[tuple[int, _Mode]]:
+    def count_held(self, owner: int) -> _LockCounts: ...
+    def list_holders(self, resource: _Row) -> list[tuple[int, LockMode]]:
         """Return the session id and the mode of each holder."""
     def list_owners(self) -> list[int]: ...
-    def list_held(self, owner: int, start: int) -> tuple[list[_Row], int | None]:
+    def list_held(self, owner: int, start: int) -> tuple[list[_LockEntry], int | None]:
         """Return a slice of an owner's locks from the mark `start` on, and the start of the next slice."""
-    def list_gap_locks(self) -> list[_Row]: ...
-    def list_waits(self) -> list[tuple[_Row, list[_Row]]]: ...
-    def list_first_blockers(self) -> list[tuple[_Row, _Row | None]]: ...
-    def get_statistics(self) -> _Row: ...
-    def get_latest_deadlock(self) -> tuple[float, list[_Row], int] | None: ...
+    def list_gap_locks(self) -> list[_LockEntry]: ...
+    def list_waits(self) -> list[tuple[_LockEntry, list[_LockEntry]]]: ...
+    def list_first_blockers(self) -> list[tuple[_LockEntry, _LockEntry | None]]: ...
+    def get_statistics(self) -> _LockStatistics: ...
+    def get_latest_deadlock(self) -> tuple[float, list[_LockEntry], int] | None: ...
 
 @final
 class Transaction:
@@ -390,7 +463,7 @@ class Statement:
     """
 
     def __init__(
-        self, action: Plan | str, tag: object, template: _Row, header: tuple[bytes, int] | None, warning_count: int
+        self, action: Plan | str, tag: object, template: Template, header: tuple[bytes, int] | None, warning_count: int
     ) -> None: ...
     @staticmethod
     def for_postgresql(
@@ -425,15 +498,13 @@ class StatementCache:
         """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
 
-def fold_long_statement(sql: bytes, values: tuple[Any, ...] | None, max_byte: int) -> tuple[Any, ...] | None:
+def fold_long_statement(sql: bytes, values: _Row | None, max_byte: int) -> _LongStatement | None:
     """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`."""
 
 def read_plain_parameters(body: bytes, types: bytes) -> list[Any] | None:
     """Return the values in the bytes after the id of a COM_STMT_EXECUTE, unless some are unusual or malformed."""
 
-def fold_statement(
-    sql: bytes, execution: tuple[bytes, bytes] | None, cache: StatementCache | None
-) -> tuple[Any, ...] | None:
+def fold_statement(sql: bytes, execution: tuple[bytes, bytes] | None, cache: StatementCache | None) -> _Folded | None:
     """Return the fields of `Folded`. `execution` has the bytes after the id of a COM_STMT_EXECUTE, and the types."""
 
 def make_postgresql_template(sql: str) -> tuple[str, list[int], list[str]] | None:
@@ -469,7 +540,7 @@ class PostgresqlCommand:
 class SessionState:
     """Holds the `SessionOptions` of equivalent sessions, and their replies by the value of autocommit and a command."""
 
-    def __init__(self, options: _Row, locking_cache: StatementCache, tag: object) -> None: ...
+    def __init__(self, options: SessionOptions, locking_cache: StatementCache, tag: object) -> None: ...
     def add_row(self, key: tuple[bool, bytes], statement: Statement, row: bytes) -> None: ...
     def add_transition(
         self, key: tuple[bool, bytes], statement: Statement | None, target: SessionState, modes: _Modes, tracked: bytes
@@ -508,7 +579,7 @@ class Session:
     def set_postgresql_statement(self, name: bytes, statement: Statement | None) -> None: ...
     def knows_postgresql_request(self, input: bytes) -> bool:
         """Return whether the input starts with a complete request for a compiled statement."""
-    def take_postgresql_state(self) -> _Row:
+    def take_postgresql_state(self) -> _PostgresqlState:
         """Return the fields of `PostgresqlState`. This follows :meth:`leave`."""
     def bind_prepared(self, id: int, text: PreparedText, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
@@ -520,11 +591,11 @@ class Session:
         """Return the id of the transaction if the command waits for a lock, and None if it waits for its commit."""
     def resume(self) -> bytes | None:
         """Continue a command that waits for a lock, and return as :meth:`execute` does."""
-    def lend_socket(self, socket: Any, tls: TlsSession | None, link: _Row | None, unread: bytes) -> None:
+    def lend_socket(self, socket: HasFileno, tls: TlsSession | None, link: LinkOptions | None, unread: bytes) -> None:
         """Serve the socket on a worker thread until :meth:`leave`. Raises OSError without a thread or descriptor."""
-    def get_activity(self) -> tuple[float, _Row | None]:
+    def get_activity(self) -> tuple[float, RecordFields | None]:
         """Return the age of the last command, and its record if it is waiting."""
-    def leave(self, is_killed: bool) -> _Row:
+    def leave(self, is_killed: bool) -> _Departure:
         """Return the session's state. A waiting command is undone, and returned as unread unless it has failed."""
 
 @final
@@ -634,9 +705,7 @@ class MissedPages:
     def fetch(self) -> None:
         """Wait until the kernel has cached the pages."""
 
-_Read = TypeVar("_Read")
-
-def call_without_waiting(read: Callable[[], _Read]) -> _Read | MissedPages:
+def call_without_waiting(read: Callable[[], _Result]) -> _Result | MissedPages:
     """Call `read`, whose reads of the store raise BlockingIOError instead of waiting for the disk."""
 
 def release_unused_memory() -> None:
@@ -659,19 +728,33 @@ class Filler:
 
 @final
 class WeightTable:
-    """Holds a table of `catalog/collations/unicode/tables.py`, from the values of its `describe`."""
+    """Holds a table of `catalog/collations/unicode/tables.py`, which docs/formats.md describes."""
 
-    def __init__(self, base: WeightTable | None, *description: Any) -> None: ...
+    def __init__(
+        self,
+        base: WeightTable | None,
+        levels: int,
+        runs: tuple[list[int], list[int], list[int], list[int]],
+        weights: list[int],
+        spellings: tuple[list[int], list[int]],
+        contractions: dict[str, list[int]],
+    ) -> None: ...
 
 @final
 class Collation:
     """Holds the rules of each kind of key, with a translation table for ASCII strings if one applies."""
 
     def __init__(
-        self, pads: bool, max_byte: int, equality: tuple[_Rules, bytes | None], order: tuple[_Rules, bytes | None]
+        self,
+        pads: bool,
+        max_byte: int,
+        equality: tuple[CollationRules, bytes | None],
+        order: tuple[CollationRules, bytes | None],
     ) -> None: ...
     def compute_equality_key(self, text: str) -> str: ...
     def compute_sort_key(self, text: str) -> bytes: ...
+    def compute_weight_string(self, text: str) -> bytes:
+        """Return MySQL's WEIGHT_STRING. Raise ValueError if the collation sorts without a table of weights."""
     def is_ambiguous(self, text: str) -> bool: ...
 
 @final
@@ -706,10 +789,10 @@ class Program:
     def __init__(
         self,
         json: str,
-        constants: tuple[Any, ...],
+        constants: _Row,
         collations: Sequence[Collation],
         zone: bytes | int,
-        functions: Sequence[Callable[..., Any] | None],
+        functions: Sequence[Callable[..., object] | None],
     ) -> None: ...
     def should_skip(self) -> bool:
         """Return True if the recent executions have given up late, so that this one would probably do so too."""
@@ -727,7 +810,7 @@ class Execution:
     def __init__(
         self,
         program: Program,
-        params: tuple[Any, ...],
+        params: _Row,
         tables: Sequence[tuple[Table, int] | None],
         uses_real_time: bool,
         max_string_bytes: int,
@@ -745,8 +828,8 @@ class Execution:
     def encode_with(self, encoder: PacketEncoder, is_binary: bool, is_streamed: bool) -> None:
         """Return all but small results as packets. Only if it `is_streamed` may the execution decline after a batch."""
 
-    def link(self, links: Links, options: _Row) -> None:
-        """Let the core invoke these stored programs by itself. `options` is `ProgramOptions`."""
+    def link(self, links: Links, options: ProgramOptions) -> None:
+        """Let the core invoke these stored programs by itself."""
     def start_budget(self) -> None:
         """Replace the fixed limit on work with a comparison to DuckDB's cost. Call this after `encode_with`."""
 
@@ -757,7 +840,7 @@ class Execution:
     def is_finished(self) -> bool:
         """The last step has returned the rows, or the last batch."""
 
-    def answer(self, rows: Sequence[tuple[Any, ...]], work: int) -> None:
+    def answer(self, rows: Sequence[_Row], work: int) -> None:
         """Answer the last request, whose cost counts as `work`. A value is one row with one column."""
 
     def supply(self, rows: Sequence[tuple[_Row, _Row]], key_kinds: Sequence[str], is_partial: bool) -> None:
@@ -800,8 +883,8 @@ class Routine:
     """Holds the compiled steps of a stored program. `variables` is JSON."""
 
     def __init__(self, flow: ControlFlow, variables: str, zone: bytes | int) -> None: ...
-    def add_step(self, position: int, locks: int, step: _Row | None) -> None:
-        """Add a `ProgramStep`, or None for an instruction that only Python can run."""
+    def add_step(self, position: int, locks: int, step: ProgramStep | None) -> None:
+        """Add a step, or None for an instruction that only Python can run."""
 
 @final
 class Links:
@@ -823,7 +906,7 @@ class Frame:
         self,
         routine: Routine,
         scope: Transaction | tuple[str, bool],
-        options: _Row,
+        options: ProgramOptions,
         results: tuple[int, int, int],
         is_single: bool,
     ) -> tuple[Literal["ended", "paused", "declined"], tuple[int, int, int]]:
@@ -860,25 +943,30 @@ class WritePlan:
     def __init__(self, table: TableDescription, json: str, programs: Sequence[Program], constants: _Row) -> None: ...
 
 #: The rows that an operation has produced, or the name, the table and the arguments of a request.
-_WriterStep: TypeAlias = list[_Row] | tuple[str, int | None, list[Any]]
+_WriterStep: TypeAlias = list[_Row] | tuple[Request, int | None, list[Any]]
 
 @final
 class RowWriter:
     """Runs the operations of one statement. An input value that is `default` stands for the keyword DEFAULT."""
 
     def __init__(
-        self, plan: WritePlan, transaction: Transaction, literals: Sequence[Any], default: object, options: _Row
+        self,
+        plan: WritePlan,
+        transaction: Transaction,
+        literals: Sequence[object],
+        default: object,
+        options: WriterOptions,
     ) -> None: ...
-    def link(self, links: Links, options: _Row) -> None:
-        """Let the core invoke these stored programs by itself. `options` is `ProgramOptions`."""
+    def link(self, links: Links, options: ProgramOptions) -> None:
+        """Let the core invoke these stored programs by itself."""
     def fork(self) -> RowWriter:
         """Return a writer of the same statement, which can predict rows while this one is paused."""
-    def start(self, operation: str, rows: Sequence[Sequence[Any]]) -> _WriterStep: ...
+    def start(self, operation: Operation, rows: Sequence[Sequence[object]]) -> _WriterStep: ...
     def answer(self, answer: Sequence[_Row] | TableDescription | None) -> _WriterStep: ...
     def skip_row(self) -> _WriterStep:
         """Answer with an error that IGNORE has turned into a warning."""
-    def get_counts(self) -> tuple[int, ...]: ...
-    def set_counts(self, counts: tuple[int, ...]) -> None: ...
+    def get_counts(self) -> _WriteCounts: ...
+    def set_counts(self, counts: _WriteCounts) -> None: ...
     def expect_rows(self, count: int) -> None:
         """Set the number of ids to reserve when the first one is needed."""
     def expect_empty_table(self) -> None:
@@ -900,7 +988,7 @@ class StatementIdentity:
     def __init__(self, database: bytes, text: bytes, values: Sequence[bytes | None]) -> None: ...
     @staticmethod
     def get_running() -> StatementIdentity | None: ...
-    def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+    def call(self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments) -> _Result:
         """Call `function` while this is the thread's running statement."""
     def find_refusal_s(self) -> int | None:
         """Return for how many more seconds the statement is refused, if it is."""
@@ -965,7 +1053,7 @@ class JournalThread:
     def __init__(self, descriptor: int, flags: int, completions: JournalCompletions) -> None: ...
     def submit(
         self,
-        writes: list[tuple[Any, bytes, int]],
+        writes: Sequence[tuple[object, bytes, int]],
         entries: bytes,
         offset: int,
         done: Callable[[str | None, bytes | None], object],
@@ -1038,12 +1126,12 @@ class Relay:
     def lend(
         self,
         id: int,
-        client: tuple[Any, TlsSession | None],
-        writer: tuple[Any, StateCopy],
-        reader: tuple[Any, StateCopy] | None,
-        options: _Row,
+        client: tuple[HasFileno, TlsSession | None],
+        writer: tuple[HasFileno, StateCopy],
+        reader: tuple[HasFileno, StateCopy] | None,
+        options: RelayOptions,
     ) -> None: ...
     def list_stopped(self) -> list[int]: ...
     def list_activity(self) -> list[tuple[int, float, int, int]]:
         """Return each session's id, its idle time, and its numbers of statements on the writer and on the reader."""
-    def take_back(self, id: int) -> _Row: ...
+    def take_back(self, id: int) -> _RelayDeparture: ...

@@ -5,16 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from aurora_mysql.core._native import Plan, Routine, StatementCache, TextRows, Transaction
+from aurora_mysql.core._native import Plan, Routine, StatementCache, TextRows, Transaction, WeightTable, list_lock_modes
 
+#: SQL values. The class of each depends on its column's type, which no annotation can express.
 _Row = tuple[Any, ...]
 
 #: The table in `native/src/locks/mode.rs` defines and explains the modes.
 LockMode = Literal["IS", "IX", "KS", "S", "U", "X"]
 #: The modes that let their owner change rows. The lock on the table that precedes them is IX.
-WRITE_MODES: frozenset[str] = frozenset(("IX", "U", "X"))
+WRITE_MODES: frozenset[str] = frozenset(mode for mode, intention, _ in list_lock_modes() if intention == "IX")
 #: The form in which a prepared XA transaction stores each mode.
-STORED_MODES: dict[str, LockMode] = {"IS": "IS", "KS": "IS", "IX": "IX", "U": "IX", "S": "S", "X": "X"}
+STORED_MODES: dict[str, LockMode] = {mode: stored for mode, _, stored in list_lock_modes()}
+
+#: The first keys, the lengths and the offsets of the runs in a `RunTable`.
+Runs = tuple[list[int], list[int], list[int]]
+#: How a collation derives one kind of key. The forms are: a Unicode weight table, whether it pads, and whether it has
+#: plain ASCII; a legacy collation's weights and folds, and whether it is Thai; the replacement of each character; and
+#: None for the text itself.
+CollationRules = tuple[WeightTable, bool, bool] | tuple[Runs, Runs | None, bool] | dict[str, str] | None
 
 
 class SessionOptions(NamedTuple):
@@ -102,7 +110,7 @@ class WriteCounts(NamedTuple):
 class Template(NamedTuple):
     """Maps the values of a command to the parameters of a plan. `session/template.rs` explains the fields."""
 
-    params: tuple[Any, ...] = ()
+    params: _Row = ()
     given: Sequence[int] = ()
     pinned: Sequence[int] = ()
     sized: Sequence[int] = ()
@@ -119,8 +127,8 @@ class Folded(NamedTuple):
 
     key: bytes
     sample: str
-    bound: list[Any]
-    literals: list[Any]
+    bound: list[object]
+    literals: list[object]
     runs: list[list[int]]
     #: The numbers of rows, literals and columns in the sample of a VALUES list.
     values: tuple[int, int, int] | None
@@ -159,6 +167,8 @@ class NativeRecord(NamedTuple):
     rows_affected: int
 
 
+#: The fields of a `NativeRecord`, as the core returns them. The first two are objects that Python has given it.
+RecordFields = tuple[Any, Any, str | _Row, float, float, float, int, int]
 #: What the statement of a native session is doing.
 NativeState = Literal["running", "lock_wait", "page_wait", "commit_queued", "committing"]
 
@@ -250,12 +260,12 @@ class Departure(NamedTuple):
     """The state of a session that has left the core."""
 
     #: The fields of `Effects`.
-    effects: _Row
+    effects: tuple[int, int, int | None, int | None, int, object, int]
     transaction: Transaction | None
     #: The response and the record of a statement whose commit is in flight.
-    commit: tuple[bytes, _Row] | None
+    commit: tuple[bytes, RecordFields] | None
     #: The error number and the record of a statement whose lock wait has failed. It has no response yet.
-    failed: tuple[int, _Row] | None
+    failed: tuple[int, RecordFields] | None
     #: Decrypted packets, or a link's frames, whose commands have had no effect.
     unread: bytes
     #: Bytes that the socket has not taken.

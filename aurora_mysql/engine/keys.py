@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import itemgetter
-from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, physical_key
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
@@ -18,7 +17,7 @@ INTEGER_TYPES = frozenset(("tinyint", "smallint", "mediumint", "int", "bigint"))
 HASHED_TYPES = INTEGER_TYPES | {"char", "varchar", "binary", "varbinary"}
 
 #: A normalized key. Two keys are equal exactly when MySQL considers their values equal.
-Key = tuple[Any, ...]
+Key = KeyValues
 #: The core's names for the numbers that it doesn't store as integers.
 _NUMBER_KINDS = {"decimal": "decimal", "float": "float", "double": "float"}
 
@@ -76,7 +75,7 @@ def make_picker(positions: Sequence[int]) -> Callable[[Row], KeyValues]:
     return itemgetter(*positions)
 
 
-def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[Any]], Key]:
+def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[object]], Key]:
     """Return a function that normalizes stored values of `columns`."""
     folds: list[str | None] = []
     for name in columns:
@@ -89,13 +88,13 @@ def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[
     if len(folds) == 1:
         only = folds[0]
 
-        def normalise_one(values: Sequence[Any]) -> Key:
+        def normalise_one(values: Sequence[object]) -> Key:
             value = values[0]
             return (physical_key(value, only),)
 
         return normalise_one
 
-    def normalise(values: Sequence[Any]) -> Key:
+    def normalise(values: Sequence[object]) -> Key:
         return tuple(v if fold is None else physical_key(v, fold) for v, fold in zip(values, folds, strict=True))
 
     return normalise
@@ -108,7 +107,7 @@ def project_normalized(
 
     Its input is whole rows, or else only the values of those columns.
     """
-    parts: list[tuple[int, Collation | None, Callable[[Any], Any] | None]] = []
+    parts: list[tuple[int, Collation | None, Callable[[object], object] | None]] = []
     for number, position in enumerate(positions):
         column, source = table.columns[position], position if is_whole_row else number
         collation, length = key_collation(table, column), prefixes[number] if prefixes else None
@@ -122,7 +121,7 @@ def project_normalized(
     return Projection(parts)
 
 
-def _normalize_prefix(length: int, normalize: Callable[[Any], Any] | None, value: Any) -> Any:
+def _normalize_prefix(length: int, normalize: Callable[[object], object] | None, value: object) -> object:
     value = value[:length] if isinstance(value, str | bytes) else value
     return value if normalize is None else normalize(value)
 
@@ -144,7 +143,7 @@ def unique_key_function(table: Table, index: Index) -> Callable[[Row], Key | Non
         return key_of_one
 
     def key(row: Row) -> Key | None:
-        values: tuple[Any, ...] = tuple(row[p] for p in positions)
+        values: KeyValues = tuple(row[p] for p in positions)
         if None in values:
             return None
         if has_prefix:

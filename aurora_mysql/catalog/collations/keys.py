@@ -5,6 +5,9 @@ format change (:data:`KEYS_VERSION`). Version 3 takes the keys of the Unicode co
 A table keeps the version that its redo was written with until it is rebuilt, so the keys of version 2
 (`folded_keys.py`) stay available under the name that :func:`to_version_2` returns.
 
+The core computes the keys that come from tables. The three latin1 collations without a table, and ascii_general_ci,
+still follow the rules of version 2.
+
 An ASCII string keeps its control characters in its key, although most Unicode collations ignore them. Looking for them
 would slow down every ASCII key.
 """
@@ -12,13 +15,14 @@ would slow down every ASCII key.
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import lru_cache, partial
 
 from aurora_mysql.catalog.collations import folded_keys, unicode14
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
-from aurora_mysql.catalog.collations.legacy.table_collation import get_table_collation
-from aurora_mysql.catalog.collations.unicode.collator import NO_BYTE, Collator, load_collator
+from aurora_mysql.catalog.collations.legacy.table_collation import TableCollation, get_table_collation
+from aurora_mysql.catalog.collations.native import NO_BYTE, build_equality_function
+from aurora_mysql.catalog.collations.unicode.collator import Collator, load_collator
 from aurora_mysql.catalog.collations.unicode.names import ROOT_TABLES, TABLE_NAMES
 from aurora_mysql.catalog.collations.unicode.tables import read_directory
 
@@ -75,6 +79,11 @@ def find_collator(collation: str | None) -> Collator | None:
     return None if table_name is None else load_collator(table_name)
 
 
+def find_weighted_collation(collation: str) -> Collator | TableCollation | None:
+    """Return the tables of a Unicode collation or of a legacy one, or None for a collation without tables."""
+    return get_table_collation(collation) if collation in LEGACY_COLLATIONS else find_collator(collation)
+
+
 def has_plain_ascii(collation: str | None) -> bool:
     """Return True if the key of an ASCII string is the string itself, in lower case unless case matters."""
     if collation in LEGACY_COLLATIONS:
@@ -95,8 +104,7 @@ def fold_characters(text: str, collation: str) -> str:
         return text
     if text.isascii() and not is_language_collation(collation):
         return text if is_case_sensitive(collation) else text.lower()
-    collator = get_table_collation(collation) if collation in LEGACY_COLLATIONS else find_collator(collation)
-    if collator is not None:
+    if (collator := find_weighted_collation(collation)) is not None:
         return collator.fold_characters(text)
     return "".join([key if len(key := collation_key(char, collation)) == 1 else char for char in text])
 
@@ -111,26 +119,6 @@ def to_version_2(collation: str | None) -> str | None:
     return f"{_VERSION_2_PREFIX}{collation}" if collation in _VERSION_2_COLLATIONS else collation
 
 
-def _compute_unicode_key(text: str, table_name: str) -> str:
-    return load_collator(table_name).equality_key(text)
-
-
-_compute_cached_key = lru_cache(maxsize=65536)(_compute_unicode_key)
-
-
-def _make_unicode_key(collation: str) -> Callable[[str], str]:
-    table_name, is_plain, pads = TABLE_NAMES[collation], has_plain_ascii(collation), pads_space(collation)
-    fold: Callable[[str], str] = str if is_case_sensitive(collation) else str.lower
-
-    def key(text: str) -> str:
-        # Every key that a commit writes passes here. Caching ASCII ones would cost up to 20 MiB and save no time.
-        if is_plain and text.isascii():
-            return fold(text.rstrip(" ") if pads else text)
-        return (_compute_unicode_key if len(text) > _MAX_CACHED_LENGTH else _compute_cached_key)(text, table_name)
-
-    return key
-
-
 def _strip_padding(text: str) -> str:
     return text.rstrip(" ")
 
@@ -142,10 +130,9 @@ class _KeyFunctions(dict[str | None, Callable[[str], str]]):
         function: Callable[[str], str]
         if collation is None or is_binary_collation(collation):
             function = _strip_padding if pads_space(collation) else str
-        elif collation in LEGACY_COLLATIONS:
-            function = get_table_collation(collation).equality_key
-        elif collation in TABLE_NAMES:
-            function = _make_unicode_key(collation)
+        elif (weighted := find_weighted_collation(collation)) is not None:
+            ascii_table = get_ascii_key_table(collation)
+            function = build_equality_function(weighted.describe(), ascii_table, pads=pads_space(collation))
         else:
             function = partial(folded_keys.fold, collation.removeprefix(_VERSION_2_PREFIX), pads_space(collation))
         self[collation] = function
@@ -155,9 +142,17 @@ class _KeyFunctions(dict[str | None, Callable[[str], str]]):
 _KEY_FUNCTIONS = _KeyFunctions()
 
 
+@lru_cache(maxsize=65536)
+def _compute_cached_key(text: str, collation: str) -> str:
+    return _KEY_FUNCTIONS[collation](text)
+
+
 def collation_key(text: str, collation: str | None) -> str:
     """Return the key of `text` in `collation`. Keys are equal exactly when MySQL considers the strings equal."""
-    return _KEY_FUNCTIONS[collation](text)
+    # Every key that a commit writes passes here. Caching ASCII ones would cost up to 20 MiB and save no time.
+    if collation not in TABLE_NAMES or text.isascii() or len(text) > _MAX_CACHED_LENGTH:
+        return _KEY_FUNCTIONS[collation](text)
+    return _compute_cached_key(text, collation)
 
 
 @lru_cache(256)
@@ -167,12 +162,6 @@ def get_ascii_key_table(collation: str) -> bytes | None:
         return None
     table = bytes(range(128)).ljust(256, bytes([NO_BYTE]))
     return table if is_binary_collation(collation) or is_case_sensitive(collation) else table.lower()
-
-
-def list_collation_keys(texts: Iterable[str | None], collation: str | None) -> list[str | None]:
-    """Return the :func:`collation_key` of each string. None stays None."""
-    key = _KEY_FUNCTIONS[collation]
-    return [None if text is None else key(text) for text in texts]
 
 
 def key_call(sql: str, collation: str | None) -> str:
@@ -204,7 +193,7 @@ class _IrregularChars(dict[str, bool]):
         if collator is None:
             key = folded_keys.get_fold_table(self._collation)[ord(character)]
         else:
-            key = collator.equality_key(character)
+            key = collation_key(character, self._collation)
             # The first three kinds compare differently in context: in LIKE, or next to other characters.
             if not key or character in collator.contracting_chars or ord(character) in _JAMO:
                 return True

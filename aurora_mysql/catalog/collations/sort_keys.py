@@ -6,39 +6,36 @@ whole vector with one table lookup over its bytes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import cache
-from typing import Any, Protocol
+from typing import NamedTuple
 
 import pyarrow as pa
 
 from aurora_mysql.catalog.collations import unicode14
 from aurora_mysql.catalog.collations.folded_keys import get_fold_table
-from aurora_mysql.catalog.collations.keys import is_binary_collation, pads_space
-from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
-from aurora_mysql.catalog.collations.legacy.table_collation import get_table_collation
-from aurora_mysql.catalog.collations.unicode.collator import NO_BYTE, load_collator
-from aurora_mysql.catalog.collations.unicode.names import TABLE_NAMES
+from aurora_mysql.catalog.collations.keys import find_weighted_collation, is_binary_collation, pads_space
+from aurora_mysql.catalog.collations.latin1 import LATIN1_CHARACTERS
+from aurora_mysql.catalog.collations.native import NO_BYTE, build_order
+from aurora_mysql.catalog.collations.unicode.collator import load_collator
+from aurora_mysql.core.types import CollationRules
 
 
-class Sorter(Protocol):
-    """Computes the sort keys of one collation."""
+class Sorter(NamedTuple):
+    """Computes the sort keys of one collation, for strings without padding."""
 
-    @property
-    def ascii_sort_table(self) -> bytes | None:
-        """The ``bytes.translate`` table for ASCII strings, if there is one. It has `NO_BYTE` where it doesn't apply."""
+    rules: CollationRules
+    #: The ``bytes.translate`` table for ASCII strings, if there is one. It has `NO_BYTE` where it doesn't apply.
+    ascii_table: bytes | None
+    compute_key: Callable[[str], bytes]
 
-    def sort_key(self, text: str) -> bytes: ...
 
-
-class _SwedishSorter:
-    """Sorts latin1_swedish_ci by the code points of the folded characters in upper case."""
-
-    ascii_sort_table = bytes(range(128)).upper().ljust(256, bytes([NO_BYTE]))
-
-    def sort_key(self, text: str) -> bytes:
-        letters = text.translate(get_fold_table("latin1_swedish_ci"))
-        return "".join(upper if len(upper := unicode14.upper(char)) == 1 else char for char in letters).encode()
+def _compute_swedish_key(text: str) -> bytes:
+    """Return the sort key for latin1_swedish_ci: the characters in upper case, after the folding of version 2."""
+    if text.isascii():
+        return text.upper().encode()
+    letters = text.translate(get_fold_table("latin1_swedish_ci"))
+    return "".join(upper if len(upper := unicode14.upper(char)) == 1 else char for char in letters).encode()
 
 
 #: The Unicode tables that stand in for collations of other character sets.
@@ -58,13 +55,16 @@ _FUNCTIONS = {
 @cache
 def get_sorter(collation: str) -> Sorter | None:
     """Return the sorter of `collation`, or None if byte order is correct."""
-    if collation in LEGACY_COLLATIONS:
-        return get_table_collation(collation)
-    if is_binary_collation(collation):
-        return None
     if collation == "latin1_swedish_ci":
-        return _SwedishSorter()
-    return load_collator(TABLE_NAMES.get(collation) or _BORROWED_TABLES.get(collation, "general_ci"))
+        replacements = {character: _compute_swedish_key(character).decode() for character in LATIN1_CHARACTERS}
+        return Sorter(replacements, bytes(range(128)).upper().ljust(256, bytes([NO_BYTE])), _compute_swedish_key)
+    weighted = find_weighted_collation(collation)
+    if weighted is None:
+        if is_binary_collation(collation):
+            return None
+        weighted = load_collator(_BORROWED_TABLES.get(collation, "general_ci"))
+    rules, ascii_table = weighted.describe(), weighted.ascii_sort_table
+    return Sorter(rules, ascii_table, build_order(rules, ascii_table).compute_sort_key)
 
 
 def sort_key_call(sql: str, collation: str) -> str:
@@ -73,12 +73,12 @@ def sort_key_call(sql: str, collation: str) -> str:
     return f"my_sort_key({sql}, '{collation}')" if function is None else f"{function}({sql})"
 
 
-def _compute_vector_keys(collation: str, texts: Any) -> Any:
+def _compute_vector_keys(collation: str, texts: pa.Array | pa.ChunkedArray) -> pa.Array:
     """Return the sort keys of an Arrow array of strings."""
     texts, sorter = _flatten(texts), get_sorter(collation)
     if sorter is None:
         return texts
-    if (table := sorter.ascii_sort_table) is not None:
+    if (table := sorter.ascii_table) is not None:
         validity, offsets, data = texts.buffers()
         translated = b"" if data is None else data.to_pybytes().translate(table)
         if NO_BYTE not in translated:
@@ -86,15 +86,15 @@ def _compute_vector_keys(collation: str, texts: Any) -> Any:
                 pa.binary(), len(texts), [validity, offsets, pa.py_buffer(translated)], texts.null_count, texts.offset
             )
     encoded = texts.dictionary_encode()
-    return pa.array(list(map(sorter.sort_key, encoded.dictionary.to_pylist())), pa.binary()).take(encoded.indices)
+    return pa.array(list(map(sorter.compute_key, encoded.dictionary.to_pylist())), pa.binary()).take(encoded.indices)
 
 
-def compute_named_keys(texts: Any, collations: Any) -> Any:
+def compute_named_keys(texts: pa.Array | pa.ChunkedArray, collations: pa.Array | pa.ChunkedArray) -> pa.Array:
     """Evaluate `my_sort_key`, whose second argument is a constant."""
     return _compute_vector_keys(collations[0].as_py(), texts)
 
 
-def _bind_collation(collation: str) -> Callable[[Any], Any]:
+def _bind_collation(collation: str) -> Callable[[pa.Array | pa.ChunkedArray], pa.Array]:
     return lambda texts: _compute_vector_keys(collation, texts)
 
 
@@ -102,41 +102,13 @@ def _bind_collation(collation: str) -> Callable[[Any], Any]:
 VECTOR_KEYS = {name: _bind_collation(collation) for collation, name in _FUNCTIONS.items()}
 
 
-def _flatten(texts: Any) -> Any:
+def _flatten(texts: pa.Array | pa.ChunkedArray) -> pa.Array:
     return (texts.combine_chunks() if isinstance(texts, pa.ChunkedArray) else texts).cast(pa.string())
 
 
-def sort_keys(texts: Sequence[str | None], collation: str) -> Sequence[Any]:
-    """Return the sort keys of Python strings in `collation`. None stays None."""
-    if pads_space(collation):
-        texts = [None if text is None else text.rstrip(" ") for text in texts]
-    sorter = get_sorter(collation)
-    if sorter is None:
-        return texts
-    table = sorter.ascii_sort_table
-    if table is not None and (keys := _ascii_keys(texts, b"\0" + table[1:])) is not None:
-        return keys
-    return [None if text is None else sorter.sort_key(text) for text in texts]
-
-
-def _ascii_keys(texts: Sequence[str | None], table: bytes) -> list[bytes] | None:
-    """Return the sort keys if all strings are ASCII, else None. This beats Arrow for up to a thousand strings."""
-    try:
-        translated = "\0".join(texts).encode("ascii").translate(table)  # type: ignore[arg-type]  # None raises
-    except (TypeError, UnicodeEncodeError):
-        return None
-    keys = translated.split(b"\0")
-    return keys if len(keys) == len(texts) and NO_BYTE not in translated else None
-
-
 def text_sort_key(text: str, collation: str) -> str | bytes:
+    """Return the sort key of a string, or the string itself without its padding if that sorts correctly."""
     if pads_space(collation):
         text = text.rstrip(" ")
     sorter = get_sorter(collation)
-    if sorter is None:
-        return text
-    if text.isascii() and (table := sorter.ascii_sort_table) is not None:
-        key = text.encode().translate(table)
-        if NO_BYTE not in key:
-            return key
-    return sorter.sort_key(text)
+    return text if sorter is None else sorter.compute_key(text)

@@ -1,16 +1,19 @@
-"""Test that the core computes Python's collation keys."""
+"""Test that collation keys never change, and that the row store gets the same ones as Python's callers."""
 
 from __future__ import annotations
 
+import hashlib
+import json
 import random
 from collections.abc import Sequence
 from functools import cache
+from pathlib import Path
 
 import pytest
 
 import aurora_mysql.engine.rowstore.layout  # noqa: F401  # It registers zero dates with the core.
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
-from aurora_mysql.catalog.collations.keys import collation_key, find_collator, pads_space
+from aurora_mysql.catalog.collations.keys import collation_key, find_collator, find_weighted_collation, pads_space
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.catalog.collations.unicode.names import TABLE_NAMES
@@ -25,6 +28,10 @@ BLOCKS = (
 )  # fmt: skip
 #: Padding, ignorable characters, and letters with expansions or irregular cases.
 SPECIAL = (*"   \0\t\n\x01\x7f\xa0\xad\u200b\u0301\u3000\ufeff\ufffdaAzZßẞæÆœıİiIйǆﬃ㍿", "ch", "ll", "aa", "เก่")
+#: Lone surrogates stand for a client's invalid bytes.
+INVALID = ("\udcff", "A\udc80b ", "c\udce9h", "\ud7ff\ud800\udfff\ue000", "é\udcc3\udca9")
+#: The result of `digest_keys` for each collation. Keys are stored, so a collation may be added but never changed.
+DIGESTS = json.loads(Path(__file__).with_name("key_digests.json").read_text())
 
 
 def list_distinct_collations() -> list[str]:
@@ -70,8 +77,21 @@ def has_equality_key(text: str, name: str) -> bool:
     return text.encode(charset.codec, "ignore").decode(charset.codec) == text
 
 
+def digest_keys(name: str) -> str:
+    weighted = find_weighted_collation(name)
+    texts = list_texts(name) if weighted is None else [*list_texts(name), *INVALID]
+    keys = [(collation_key(text, name), text_sort_key(text, name)) for text in texts]
+    weights = [] if weighted is None else list(map(weighted.weight_string, texts))
+    return hashlib.sha256(ascii((keys, weights)).encode()).hexdigest()[:16]
+
+
 @pytest.mark.parametrize("name", list_distinct_collations())
-def test_the_core_computes_the_keys_of_python(name: str) -> None:
+def test_keys_and_weights_are_unchanged(name: str) -> None:
+    assert digest_keys(name) == DIGESTS[name]
+
+
+@pytest.mark.parametrize("name", list_distinct_collations())
+def test_the_row_store_has_the_keys_that_python_gets(name: str) -> None:
     collation = load_collation(name)
     for text in list_texts(name):
         is_storable = has_equality_key(text, name)

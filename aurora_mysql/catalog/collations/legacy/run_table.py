@@ -18,9 +18,11 @@ from array import array
 from bisect import bisect_right
 from functools import cache
 from pathlib import Path
-from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
+
+from aurora_mysql.core.types import Runs
 
 TABLES_DIRECTORY = Path(__file__).with_name("tables")
 CODE_POINT_BITS = 21
@@ -29,11 +31,11 @@ CODE_POINT_BITS = 21
 class RunTable:
     """A read-only map between integers."""
 
-    def __init__(self, runs: Any) -> None:
+    def __init__(self, runs: NDArray[np.int64]) -> None:
         self._starts = array("q", np.cumsum(runs[0]).tolist())
         self._lengths, self._offsets = array("q", runs[1].tolist()), array("q", runs[2].tolist())
 
-    def describe(self) -> tuple[list[int], list[int], list[int]]:
+    def describe(self) -> Runs:
         return self._starts.tolist(), self._lengths.tolist(), self._offsets.tolist()
 
     def get(self, key: int) -> int | None:

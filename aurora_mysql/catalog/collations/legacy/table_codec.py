@@ -8,10 +8,13 @@ from __future__ import annotations
 
 import codecs
 import re
-from typing import Any
+from typing import TYPE_CHECKING
 
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_CHARSETS
 from aurora_mysql.catalog.collations.legacy.run_table import load_table, to_bytes
+
+if TYPE_CHECKING:
+    from _typeshed import ReadableBuffer
 
 CODEC_PREFIX = "mysql_"
 #: Stands for a character or byte that can't be converted. No encoding has it, because it is a lone surrogate.
@@ -81,7 +84,7 @@ class _MultibyteCodec:
         replacement, _ = codecs.lookup_error(errors)(error)
         return replacement if isinstance(replacement, str) else replacement.decode("latin-1")
 
-    def decode(self, buffer: Any, errors: str = "strict", final: bool = True) -> tuple[str, int]:
+    def decode(self, buffer: ReadableBuffer, errors: str = "strict", final: bool = True) -> tuple[str, int]:
         """Return the text and the number of bytes used. Unless `final`, an incomplete last character is left."""
         data = bytes(buffer)
         if data.isascii():
@@ -131,7 +134,7 @@ class _SingleByteCodec:
     def encode(self, text: str, errors: str = "strict") -> tuple[bytes, int]:
         return codecs.charmap_encode(text, errors, self._bytes)
 
-    def decode(self, buffer: Any, errors: str = "strict", final: bool = True) -> tuple[str, int]:
+    def decode(self, buffer: ReadableBuffer, errors: str = "strict", final: bool = True) -> tuple[str, int]:
         return codecs.charmap_decode(buffer, errors, self._characters)
 
 
@@ -142,7 +145,7 @@ def _find_codec(name: str) -> codecs.CodecInfo | None:
     codec = _MultibyteCodec(charset) if LEGACY_CHARSETS[charset].multibyte else _SingleByteCodec(charset)
 
     class Decoder(codecs.BufferedIncrementalDecoder):
-        def _buffer_decode(self, input: Any, errors: str, final: bool) -> tuple[str, int]:
+        def _buffer_decode(self, input: ReadableBuffer, errors: str, final: bool) -> tuple[str, int]:
             return codec.decode(input, errors, final)
 
     return codecs.CodecInfo(codec.encode, codec.decode, incrementaldecoder=Decoder, name=name)

@@ -1,30 +1,19 @@
-"""Compute weight strings, sort keys and equality keys from a weight table."""
+"""The rules of a Unicode collation for the core, which computes its keys, and the folding of characters for LIKE."""
 
 from __future__ import annotations
 
-import re
-import struct
-from bisect import bisect_left
-from collections.abc import Callable
-from functools import cache, cached_property, partial
+from functools import cache, cached_property
 
-from aurora_mysql.catalog.collations.unicode.tables import (
-    COMMON_LEVELS,
-    Weights,
-    WeightTable,
-    load_table,
-    read_directory,
-)
+from aurora_mysql.catalog.collations.native import NO_BYTE, build_order
+from aurora_mysql.catalog.collations.unicode.tables import COMMON_LEVELS, WeightTable, load_table, read_directory
+from aurora_mysql.core._native import Collation
+from aurora_mysql.core.types import CollationRules
 from aurora_mysql.util.translation_table import TranslationTable
 
 #: In equality keys, a weight that no character stands for is written as this private-use code point plus the weight.
 _UNSPELLED = 0x100000
-#: The first weight of the pair that the Unicode collation algorithm computes for a character without an entry.
-_IMPLICIT_LEADS = range(0xFB40, 0xFBC2)
-#: Ideographs and Hangul syllables. In equality keys they stand for their own implicit weights.
-_SELF_SPELLED = (range(0x3400, 0xA000), range(0xAC00, 0xD7A4), range(0x20000, 0x2FA1E))
-#: Marks bytes that have no single-byte weight, such as ignorable control characters and non-ASCII bytes.
-NO_BYTE = 255
+#: A character that is unassigned and no ideograph gets a pair of implicit weights that starts with at least this one.
+_UNASSIGNED_LEAD = 0xFBC0
 
 
 def has_unspelled_weights(key: str) -> bool:
@@ -32,77 +21,19 @@ def has_unspelled_weights(key: str) -> bool:
     return not key.isascii() and ord(max(key)) >= _UNSPELLED
 
 
-class _Encoder:
-    """Replaces each character and contraction of a string with `encode` of its weights."""
-
-    def __init__(self, table: WeightTable, splitter: re.Pattern[str] | None, encode: Callable[[Weights], str]) -> None:
-        self._characters = TranslationTable(lambda code: encode(table.get_weights(code)))
-        self._contractions = {text: encode(weights) for text, weights in table.contractions.items()}
-        self._splitter = splitter
-        self._later_chars = frozenset(text[1] for text in table.contractions)
-
-    def __call__(self, text: str) -> str:
-        if self._splitter is None or self._later_chars.isdisjoint(text):
-            return self._characters.apply(text)
-        parts = self._splitter.split(text)
-        parts[::2] = map(self._characters.apply, parts[::2])
-        parts[1::2] = map(self._contractions.__getitem__, parts[1::2])
-        return "".join(parts)
-
-
-def _pack_level(level: int, weights: Weights) -> str:
-    """Return the big-endian bytes of one level's weights, as characters."""
-    return struct.pack(f">{len(weights[level])}H", *weights[level]).decode("latin-1")
-
-
-def _compile_splitter(contractions: list[str]) -> re.Pattern[str]:
-    """Return a pattern that captures the longest contraction at each position."""
-    endings: dict[str, list[str]] = {}
-    for text in sorted(contractions, key=len, reverse=True):
-        endings.setdefault(re.escape(text[0]), []).append(re.escape(text[1:]))
-    return re.compile(f"({'|'.join(first + '(?:' + '|'.join(rest) + ')' for first, rest in endings.items())})")
-
-
 class Collator:
     """One Unicode collation. Methods may be called from any thread."""
 
     def __init__(self, table: WeightTable, *, pads: bool, has_plain_ascii: bool) -> None:
         self.table, self.pads, self.has_plain_ascii = table, pads, has_plain_ascii
-        self._splitter = _compile_splitter(list(table.contractions)) if table.contractions else None
-        self._ascii = [table.get_weights(code) for code in range(128)]
-        self._ascii_primaries = sorted({weight for weights in self._ascii for weight in weights[0]})
+
+    def describe(self) -> CollationRules:
+        """Return the collation's rules in the form that the core accepts."""
+        return self.table.native, self.pads, self.has_plain_ascii
 
     def weight_string(self, text: str) -> bytes:
         """Return MySQL's WEIGHT_STRING: the weights level by level, with a zero weight between the levels."""
-        levels = [encode(text) for encode in self._levels]
-        return "\0\0".join(levels if any(levels[COMMON_LEVELS:]) else levels[:COMMON_LEVELS]).encode("latin-1")
-
-    def sort_key(self, text: str) -> bytes:
-        """Return bytes that sort as `text` does. With one level, an ASCII character takes one byte."""
-        key = self._compact_primaries(text)
-        if self.pads:
-            key = key.rstrip(self._compact_space)
-        if self.table.levels > 1:
-            key = "\0\0".join([key, *[encode(text) for encode in self._levels[1:]]])
-        return key.encode("latin-1")
-
-    def equality_key(self, text: str) -> str:
-        """Return a string that is the same exactly for equal texts, and that DuckDB's collations leave distinct.
-
-        With :attr:`has_plain_ascii`, a text that equals an ASCII string has that string as its key (in lower case,
-        unless case matters).
-        """
-        if self.table.levels == 1:
-            key = self._spelled(text)
-            return key.rstrip(" ") if self.pads else key
-        levels = [encode(text) for encode in self._levels]
-        common = levels[:COMMON_LEVELS]
-        if self.has_plain_ascii and len(set(map(len, common))) == 1 and not any(levels[COMMON_LEVELS:]):
-            starts = range(0, len(levels[0]), 2)
-            letters = [self._ascii_by_weights.get("".join([level[at : at + 2] for level in common])) for at in starts]
-            if None not in letters:
-                return "".join(filter(None, letters))
-        return chr(_UNSPELLED) + "\0\0".join(levels).encode("latin-1").hex()
+        return self._order.compute_weight_string(text)
 
     def fold_characters(self, text: str) -> str:
         """Replace each character with one that stands for all that are equal to it, as LIKE compares them."""
@@ -115,8 +46,9 @@ class Collator:
         """The ``bytes.translate`` table that gives the sort keys of ASCII strings, or None if no table can."""
         if self.table.levels > 1 or any(map(str.isascii, self.table.contractions)):
             return None
-        keys = [self._compact(weights) for weights in self._ascii]
-        return bytes(ord(key) if len(key) == 1 else NO_BYTE for key in keys).ljust(256, bytes([NO_BYTE]))
+        # The digit keeps a space from being removed as padding.
+        keys = [self._order.compute_sort_key(chr(code) + "0")[:-1] for code in range(128)]
+        return bytes(key[0] if len(key) == 1 else NO_BYTE for key in keys).ljust(256, bytes([NO_BYTE]))
 
     @cached_property
     def contracting_chars(self) -> frozenset[str]:
@@ -125,78 +57,25 @@ class Collator:
         return frozenset(chars[-1] for chars in others if chars)
 
     @cached_property
-    def _levels(self) -> list[_Encoder]:
-        return [_Encoder(self.table, self._splitter, partial(_pack_level, n)) for n in range(self.table.levels)]
-
-    @cached_property
-    def _compact_primaries(self) -> _Encoder:
-        return _Encoder(self.table, self._splitter, self._compact)
-
-    @cached_property
-    def _compact_space(self) -> str:
-        return self._compact(self._ascii[ord(" ")])
-
-    @cached_property
-    def _spelled(self) -> _Encoder:
-        return _Encoder(self.table, self._splitter, self._spell)
-
-    @cached_property
-    def _ascii_by_weights(self) -> dict[str, str]:
-        # Lower-case letters come later, and so replace the capitals that have the same weights.
-        levels = range(self.table.levels)
-        return {"".join(_pack_level(n, weights) for n in levels): chr(code) for code, weights in enumerate(self._ascii)}
+    def _order(self) -> Collation:
+        return build_order(self.describe())
 
     @cached_property
     def _folded(self) -> TranslationTable:
-        first_seen = {weights[:COMMON_LEVELS]: chr(code) for code, weights in enumerate(self._ascii) if weights[0]}
+        of_ascii = [self.table.get_weights(code) for code in range(128)]
+        first_seen = {weights[:COMMON_LEVELS]: chr(code) for code, weights in enumerate(of_ascii) if weights[0]}
         # LIKE tells apart supplementary characters that the tables of Unicode 4.0.0 weigh alike.
-        is_version_4 = self.table.get_weights(0x10000) == ((0xFFFD,),) and not self._ascii[0][0]
+        is_version_4 = self.table.get_weights(0x10000) == ((0xFFFD,),) and not of_ascii[0][0]
 
         def fold(code: int) -> str:
             weights = self.table.get_weights(code)[:COMMON_LEVELS]  # LIKE takes hiragana for katakana
             is_control = code < 128 and not weights[0]
-            is_implicit = len(weights[0]) == 2 and weights[0][0] >= _IMPLICIT_LEADS.stop - 2
+            is_implicit = len(weights[0]) == 2 and weights[0][0] >= _UNASSIGNED_LEAD
             if is_control or is_implicit or (is_version_4 and code > 0xFFFF):
                 return chr(code)
             return first_seen.setdefault(weights, chr(code))
 
         return TranslationTable(fold)
-
-    def _compact(self, weights: Weights) -> str:
-        """Encode primary weights in order: one even byte for a weight of ASCII, else an odd byte and the weight.
-
-        A weight whose last byte is that of a space gets one more byte, so that padding can be stripped from a key.
-        """
-        parts = []
-        for weight in weights[0]:
-            below = bisect_left(self._ascii_primaries, weight)
-            if self._ascii_primaries[below : below + 1] == [weight]:
-                parts.append(chr(2 * below + 2))
-            else:
-                parts.append(chr(2 * below + 1) + chr(weight >> 8) + chr(weight & 255))
-                if weight & 255 == self._space_byte:
-                    parts.append("\x01")
-        return "".join(parts)
-
-    @cached_property
-    def _space_byte(self) -> int:
-        return 2 * self._ascii_primaries.index(self._ascii[ord(" ")][0][0]) + 2
-
-    def _spell(self, weights: Weights) -> str:
-        """Return one character for each primary weight, or for each pair of implicit weights."""
-        primaries, parts, at = weights[0], [], 0
-        while at < len(primaries):
-            pair = primaries[at : at + 2]
-            if len(pair) == 2 and pair[0] in _IMPLICIT_LEADS:
-                code = (pair[0] & 0x3F) << 15 | pair[1] & 0x7FFF
-                if any(code in codes for codes in _SELF_SPELLED) and self.table.get_weights(code)[0] == pair:
-                    parts.append(code)
-                    at += 2
-                    continue
-            spelling = self.table.get_spelling(pair[0])
-            parts.append(_UNSPELLED + pair[0] if spelling is None else spelling)
-            at += 1
-        return "".join(map(chr, parts))
 
 
 @cache

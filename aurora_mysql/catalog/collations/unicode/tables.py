@@ -8,12 +8,14 @@ from __future__ import annotations
 import zlib
 from bisect import bisect_right
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from itertools import accumulate
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
 import msgpack
+
+from aurora_mysql.core import _native
 
 PATH = Path(__file__).with_name("weights.bin")
 
@@ -34,6 +36,19 @@ class Entry:
     content: bytes
 
 
+class _Content(TypedDict):
+    """The unpacked content of a table. `starts`, `spelled_weights` and `spellings` have differences of neighbours."""
+
+    starts: list[int]
+    counts: list[int]
+    steps: list[int]
+    lengths: list[int]
+    weights: list[int]
+    spelled_weights: list[int]
+    spellings: list[int]
+    contractions: dict[str, list[int]]
+
+
 def split_levels(numbers: list[int], levels: int) -> Weights:
     """Split weights at the zeros between their levels. With a single level, zero is an ordinary weight."""
     parts = []
@@ -48,7 +63,7 @@ class WeightTable:
     """The weights of one collation. Code points that the table has no run for have the weights of its `base`."""
 
     def __init__(self, entry: Entry, base: WeightTable | None) -> None:
-        content: dict[str, Any] = msgpack.unpackb(zlib.decompress(entry.content))
+        content: _Content = msgpack.unpackb(zlib.decompress(entry.content))
         self.levels, self.base = entry.levels, base
         self._packed_contractions = content["contractions"]
         self._starts = list(accumulate(content["starts"]))
@@ -59,10 +74,17 @@ class WeightTable:
         self._spellings = list(accumulate(content["spellings"]))
         self.contractions = {text: split_levels(found, self.levels) for text, found in content["contractions"].items()}
 
-    def describe(self) -> tuple[Any, ...]:
-        """Return the arguments of the core's `WeightTable`, apart from the base."""
-        runs = self._starts, self._counts, self._steps, self._offsets
-        return self.levels, runs, self._weights, (self._spelled_weights, self._spellings), self._packed_contractions
+    @cached_property
+    def native(self) -> _native.WeightTable:
+        """The core's copy of the table."""
+        return _native.WeightTable(
+            None if self.base is None else self.base.native,
+            self.levels,
+            (self._starts, self._counts, self._steps, self._offsets),
+            self._weights,
+            (self._spelled_weights, self._spellings),
+            self._packed_contractions,
+        )
 
     def get_weights(self, code: int) -> Weights:
         """Return the weights of a code point."""

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import pyarrow as pa
 import pytest
 
-from aurora_mysql.catalog.collations.sort_keys import sort_keys
+from aurora_mysql.catalog.collations.keys import pads_space
+from aurora_mysql.catalog.collations.sort_keys import compute_named_keys, text_sort_key
 
 TEXTS = [None, "", *map(chr, range(128)), "a b", "Abc", "É", "ß", "æon", "日本", "😀", "e\u0301", "a  ", "x\x00y"]
 TEXTS += ["a\U0010ffffb", "last"]
+
+
+def compute_keys(texts: list[str | None], collation: str) -> list[str | bytes | None]:
+    """Return the keys that DuckDB gets for a vector, from which its SQL has removed the padding."""
+    unpadded = [text.rstrip(" ") if text and pads_space(collation) else text for text in texts]
+    return compute_named_keys(pa.array(unpadded, pa.string()), pa.array([collation])).to_pylist()
 
 
 @pytest.mark.parametrize(
@@ -16,8 +24,9 @@ TEXTS += ["a\U0010ffffb", "last"]
      "utf8mb4_0900_as_cs", "utf8mb4_0900_as_ci"],
 )  # fmt: skip
 def test_sort_keys_do_not_depend_on_batch_size(collation: str) -> None:
-    many = list(sort_keys(TEXTS, collation))
-    assert many == [key for text in TEXTS for key in sort_keys([text], collation)]
-    assert many[:3] == list(sort_keys(TEXTS[:3], collation))
+    many = compute_keys(TEXTS, collation)
+    assert many == [None if text is None else text_sort_key(text, collation) for text in TEXTS]
+    assert many == [key for text in TEXTS for key in compute_keys([text], collation)]
+    assert many[:3] == compute_keys(TEXTS[:3], collation)
     plain = ["", "a b", "Abc", *map(chr, range(32, 127)), "a", "x  "]
-    assert list(sort_keys(plain, collation)) == list(sort_keys([*plain, "é"], collation))[:-1]
+    assert compute_keys(plain, collation) == compute_keys([*plain, "é"], collation)[:-1]
