@@ -1,9 +1,7 @@
-"""Benchmark targets, and the result tables of a full benchmark run."""
+"""Benchmark targets, and the table that compares the results of a run with them."""
 
 from __future__ import annotations
 
-import itertools
-import re
 import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -37,9 +35,6 @@ class Line:
         return f"≤ {self.at_most:g}" if self.at_most is not None else ""
 
 
-#: Match a workload name that ends in a client count, and the name of a single TPC-H query.
-_BY_CLIENTS = re.compile(r"(.*?) (\d+)(, no readers)?")
-_SINGLE_QUERY = "TPC-H query "
 #: The minimum ratio to the peer for each sysbench script.
 _SYSBENCH = {
     "oltp_point_select": 0.8,
@@ -83,15 +78,17 @@ def _bulk(document: Any) -> list[Line]:
 def _tpch(document: Any) -> list[Line]:
     lines = [_ratio(f"TPC-H query {r['query']}", r["peer_s"], r["us_s"], None) for r in document["queries"]]
     name = f"TPC-H SF{document['scale']:g}"
+    # The fixed cost of a query dominates on smaller tables.
+    least = 20 if document["scale"] >= 1 else None
     for what, key in (("geometric mean", "geometric_mean"), ("total", "total_ratio")):
         value = document[key]
-        lines.append(Line(f"{name} {what}", value, value, value, at_least=20))
+        lines.append(Line(f"{name} {what}", value, value, value, at_least=least))
     beside = document.get("beside_writes")
     if beside is not None:
         slowed = [(1 - b / a) * 100 for a, b in zip(beside["alone"], beside["beside"], strict=True)]
         mean = beside["geometric_mean"]
         lines += [
-            Line(f"{name} during writes, geometric mean", mean, mean, mean, at_least=20),
+            Line(f"{name} during writes, geometric mean", mean, mean, mean, at_least=least),
             Line("write slowdown during TPC-H", statistics.median(slowed), min(slowed), max(slowed), "%", at_most=20),
             Line("point read during TPC-H, p99", *[beside["point_p99_ms"]] * 3, unit="ms"),
         ]
@@ -153,8 +150,8 @@ _READERS |= {"scale": _scale, "statements": _statements}
 
 
 def build_lines(documents: Mapping[str, Any]) -> list[Line]:
-    """Convert each part's JSON document to table lines."""
-    return [line for part, document in documents.items() for line in _READERS[part](document)]
+    """Convert each part's JSON document to table lines. The parts that check their own targets have no lines."""
+    return [line for part, document in documents.items() if part in _READERS for line in _READERS[part](document)]
 
 
 def markdown(lines: Sequence[Line]) -> str:
@@ -165,31 +162,3 @@ def markdown(lines: Sequence[Line]) -> str:
         spread = f"{line.low:.2f}-{line.high:.2f}"
         out.append(f"| {line.work} | {line.value:.2f}{unit} | {spread} | {line.target} | {line.verdict} |")
     return "\n".join(out)
-
-
-def short_markdown(lines: Sequence[Line]) -> str:
-    """Format the table for the documentation, merging client counts and TPC-H queries into single rows."""
-    out = ["| Workload | Median | Range |", "|---|---|---|"]
-    for work, group in itertools.groupby(lines, _work_of_clients):
-        same = list(group)
-        if work == _SINGLE_QUERY:
-            least, *_, most = sorted(same, key=lambda line: line.value)
-            spread = " to ".join(f"{line.value:.1f} ({line.work.removeprefix('TPC-H ')})" for line in (least, most))
-            out.append(f"| TPC-H, single queries | {statistics.median(line.value for line in same):.1f} | {spread} |")
-            continue
-        clients = [found[2] for line in same if (found := _BY_CLIENTS.fullmatch(line.work)) is not None]
-        if clients:
-            script, *rest = work.split(",")
-            name = f"{script}, {' / '.join(clients)} client{'' if clients == ['1'] else 's'}"
-            work = ",".join((name, *rest))
-        medians = " / ".join(f"{line.value:.2f}" for line in same) + ("" if same[0].unit == "x" else f" {same[0].unit}")
-        spreads = " / ".join(f"{line.low:.2f}-{line.high:.2f}" if line.low != line.high else "" for line in same)
-        out.append(f"| {work} | {medians} | {spreads} |")
-    return "\n".join(out)
-
-
-def _work_of_clients(line: Line) -> str:
-    if line.work.startswith(_SINGLE_QUERY):
-        return _SINGLE_QUERY
-    found = _BY_CLIENTS.fullmatch(line.work)
-    return line.work if found is None else f"{found[1]}{found[3] or ''}"

@@ -59,7 +59,8 @@ class MySqlServer(PeerServer):
 
     def start(self) -> None:
         super().start()
-        self._load_time_zones(find_programs())
+        if self._needs_time_zones:
+            self._load_time_zones(find_programs())
 
     def _load_time_zones(self, programs: Path) -> None:
         """Fill the time zone tables, which conda-forge's build leaves empty."""

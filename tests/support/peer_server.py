@@ -23,15 +23,16 @@ class PeerServer(ABC):
     """Run a server in `directory` on a free loopback port, with the user root and no password.
 
     Every commit is synced, and the buffer pool is as large as an instance's row store. `options` are further
-    arguments of the server. The caller ends the server with :meth:`close`.
+    arguments of the server. Without `needs_time_zones`, it may lack the named time zones, which take seconds to load.
+    The caller ends the server with :meth:`close`.
     """
 
     name: str
     #: The arguments that distinguish a subclass's configuration.
     configuration: tuple[str, ...] = ()
 
-    def __init__(self, directory: Path, *, options: Sequence[str] = ()) -> None:
-        self._directory, self._options = directory, options
+    def __init__(self, directory: Path, *, options: Sequence[str] = (), needs_time_zones: bool = True) -> None:
+        self._directory, self._options, self._needs_time_zones = directory, options, needs_time_zones
         self._process: subprocess.Popen[bytes] | None = None
         self.port = 0
 

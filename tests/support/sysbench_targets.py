@@ -160,7 +160,7 @@ def start_peer(setup: Setup, name: str) -> Iterator[Target]:
         options += [f"--innodb-buffer-pool-size={setup.cache_bytes}", "--innodb-buffer-pool-chunk-size=1M"]
     if setup.certificate is not None:
         options += [f"--ssl-{kind}={setup.certificate}" for kind in ("ca", "cert", "key")]
-    with closing(PEERS[name](setup.directory / name, options=options)) as peer:
+    with closing(PEERS[name](setup.directory / name, options=options, needs_time_zones=False)) as peer:
         peer.start()
         peer.query(f"CREATE DATABASE {DATABASE}")
         assert peer.process_id is not None

@@ -23,7 +23,7 @@ from tests.support.sysbench import Server
 TIMEOUT_S = 4 * 3600
 _ROWS_PER_LOAD = 500_000
 #: A server has settled once it has used less than this share of a core, and written less than this, for so long.
-_IDLE_CPU_SHARE, _IDLE_BYTES, _IDLE_S = 0.12, 1 << 20, 3.0
+_IDLE_CPU_SHARE, _IDLE_BYTES, IDLE_S = 0.12, 1 << 20, 3.0
 
 
 class Cost(NamedTuple):
@@ -79,7 +79,7 @@ class MeasuredServer(ABC):
     address: Server
 
     def __init__(self, directory: Path, rows: int) -> None:
-        self.directory, self.rows = directory, rows
+        self.directory, self.rows, self.idle_s = directory, rows, IDLE_S
 
     @abstractmethod
     def start(self) -> None: ...
@@ -135,9 +135,9 @@ class MeasuredServer(ABC):
     def _wait_until_idle(self) -> None:
         def is_idle() -> bool:
             before = read_cost(*pids)
-            time.sleep(_IDLE_S)
+            time.sleep(self.idle_s)
             cost = read_cost(*pids).add(before, -1)
-            return cost.cpu_s < _IDLE_CPU_SHARE * _IDLE_S and cost.dirtied_bytes < _IDLE_BYTES
+            return cost.cpu_s < _IDLE_CPU_SHARE * self.idle_s and cost.dirtied_bytes < _IDLE_BYTES
 
         pids = self.list_pids()
         wait_for(is_idle, TIMEOUT_S, "the background work")
@@ -204,7 +204,7 @@ class MeasuredMySql(MeasuredServer):
     def __init__(self, directory: Path, rows: int, memory_mib: int) -> None:
         super().__init__(directory, rows)
         options = [f"--innodb-buffer-pool-size={memory_mib}M", "--innodb-redo-log-capacity=512M", "--skip-log-bin"]
-        self._server = MySqlServer(directory, options=options)
+        self._server = MySqlServer(directory, options=options, needs_time_zones=False)
 
     def start(self) -> None:
         self._server.start()

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.bench_report import Line, build_lines, markdown, short_markdown
+from tests.support.bench_report import Line, build_lines, markdown
 from tests.support.tpch import NUMBERS, difference, query
 
 DOCUMENTS: dict[str, Any] = {
@@ -16,6 +16,7 @@ DOCUMENTS: dict[str, Any] = {
         {"script": "oltp_insert", "mode": "text", "threads": 8, "us": [50, 80, 60], "peer": [100, 100, 100]},
         {"script": "select_random_points", "mode": "text", "threads": 1, "us": [1], "peer": [4]},
     ],
+    "failover": {"killed_s": [0.4]},
     "bulk": [{"test": "load", "us_s": [2.0], "peer_s": [6.0]}],
     "tpch": {
         "scale": 1.0,
@@ -79,23 +80,6 @@ def test_markdown_has_one_row_per_line() -> None:
     assert table.splitlines()[2:] == [
         "| a | 0.50 | 0.40-0.60 | ≥ 0.7 | no |",
         "| b | 3.00 ms | 2.00-4.00 | ≤ 10 | yes |",
-    ]
-
-
-def test_short_markdown_merges_related_lines() -> None:
-    lines = [
-        Line("oltp_insert text 1", 0.5, 0.4, 0.6, at_least=0.7),
-        Line("oltp_insert text 8", 0.8, 0.7, 0.9, at_least=0.7),
-        Line("oltp_insert text 1, no readers", 0.6, 0.5, 0.7),
-        Line("TPC-H query 1", 50, 40, 60),
-        Line("TPC-H query 2", 2, 1, 3),
-        Line("idle instance", 120, 120, 120, "MiB", at_most=150),
-    ]
-    assert short_markdown(lines).splitlines()[2:] == [
-        "| oltp_insert text, 1 / 8 clients | 0.50 / 0.80 | 0.40-0.60 / 0.70-0.90 |",
-        "| oltp_insert text, 1 client, no readers | 0.60 | 0.50-0.70 |",
-        "| TPC-H, single queries | 26.0 | 2.0 (query 2) to 50.0 (query 1) |",
-        "| idle instance | 120.00 MiB |  |",
     ]
 
 
