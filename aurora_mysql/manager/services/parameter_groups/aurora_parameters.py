@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.sql.context.variables.group_variables import parse_table
+from aurora_mysql.sql.context.variables.group_variables import VariableFields, parse_table
 
 #: They are only recorded. The roles that are attached to a cluster decide what it may access.
 ROLES = (
@@ -12,7 +12,7 @@ ROLES = (
 
 #: These tune parts of Aurora or of MySQL 5.7 that don't exist here, or ask for less than the server always does:
 #: passwords are masked in logs, commits are durable, and GRANT creates no account.
-TUNING = parse_table("""
+TUNING: dict[str, VariableFields] = parse_table("""
     aurora_binlog_read_buffer_size 5242880 8192..536870912
     aurora_binlog_replication_max_yield_seconds 0 0..36000
     aurora_binlog_replication_sec_index_parallel_workers 0 0..1024
@@ -70,7 +70,7 @@ TUNING = parse_table("""
     sync_frm ON
     temp_pool OFF
     timed_mutexes OFF
-""") | {name: {"default": ""} for name in ROLES}
+""") | {name: VariableFields(default="") for name in ROLES}
 
 #: Another value would change results, data or security, and is not implemented.
 UNCHANGEABLE = parse_table("""
