@@ -1,6 +1,6 @@
 """Build the commands with which the core runs writes and locking queries by itself.
 
-`core/native/src/postgresql/command.rs` has the format. Every function here raises NeedsDuckDB for a statement that only
+`core/native/src/command/postgresql.rs` has the format. Every function here raises NeedsDuckDB for a statement that only
 the event loop can run.
 """
 

@@ -17,7 +17,7 @@ MAX_NATIVE_BYTES = 256 << 10
 
 
 class Cut(NamedTuple):
-    """A text without its literals, as `core/native/src/literals.rs` finds them.
+    """A text without its literals, as `core/native/src/wire/literals.rs` finds them.
 
     Attributes:
         key: the parts of the text, with the kind of a literal between each two. Comments at its ends are missing.
