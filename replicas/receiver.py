@@ -330,7 +330,7 @@ class Receiver:
         transport.write(
             encode_frame(ACK, [engine.visible_lsn, lag_ms, self._cpu_percent()])
             + encode_frame(READ_VIEWS, engine.oldest_view_lsn)
-            + encode_frame(PRESSURE, engine.get_pressure())
+            + encode_frame(PRESSURE, engine.backpressure.get_pressure())
         )
 
     async def _decode_in_thread(self, redo: StreamedRedo, records: Sequence[RecordFields], vdl: int) -> None:

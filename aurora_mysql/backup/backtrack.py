@@ -257,7 +257,7 @@ class Backtrack:
         scratch = [table for table in self._engine.catalog.tables.values() if table.database == SCRATCH_DATABASE]
         if scratch:
             delta = CatalogDelta(tables={(table.database, table.name): None for table in scratch})
-            await self._engine.commit_schema(self._ctx, delta, drop_table_statements(scratch), lock=scratch)
+            await self._engine.schema.commit(self._ctx, delta, drop_table_statements(scratch), lock=scratch)
 
     async def _fill(self, catalog: Catalog, diff: RedoDiff, target: RestorePoint) -> None:
         """Restore what the redo lacks from the target state's file: old row images and whole tables."""
@@ -277,7 +277,7 @@ class Backtrack:
         engine = self._engine
         self.state.phase = f"filling {definition.database}.{definition.name}"
         next_value = max(file.counters().get(definition.id, 1), definition.auto_increment)
-        async with engine.with_table_exclusive(self._ctx, ()):
+        async with engine.schema.with_table_exclusive(self._ctx, ()):
             table = replace(
                 definition.with_new_storage(engine.catalog.next_table_id),
                 database=SCRATCH_DATABASE,
@@ -286,7 +286,7 @@ class Backtrack:
             )
             delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table.id + 1)
             counters = {table.id: next_value}  # a table without rows gets no other commit
-            await engine.commit_schema(self._ctx, delta, create_table_statements(table), counters=counters)
+            await engine.schema.commit(self._ctx, delta, create_table_statements(table), counters=counters)
         # The logged counter belongs to the AUTO_INCREMENT column, or else to the hidden key.
         numbered = table.auto_increment_column or table.column(HIDDEN_KEY)
         batches = file.rows(definition, _FILL_ROWS)
@@ -294,7 +294,7 @@ class Backtrack:
             if numbered is not None:
                 position = table.position[numbered.name.lower()]
                 next_value = max(next_value, find_next_value(numbered, [row[position] for row in rows]))
-            await engine.wait_for_capacity()
+            await engine.backpressure.wait_for_capacity()
             change = TableChange(table.id, rows, (), RowsBefore())
             await engine.commit_log.commit(Commit(changes=[change], counters={table.id: next_value}))
             self.state.done += len(rows)
@@ -315,7 +315,7 @@ class Backtrack:
                 self._refuse_prepared()
                 self._close_sessions()
                 tables = list(engine.catalog.tables.values())
-                locked = engine.with_table_exclusive(self._ctx, tables)
+                locked = engine.schema.with_table_exclusive(self._ctx, tables)
                 try:
                     await locked.__aenter__()
                 except StalePlanError:
@@ -354,7 +354,7 @@ class Backtrack:
         state.change_records = diff.commits
         state.before = format_instant(time.time_ns() // 1000)
         counters = self._list_raised_counters(diff, catalog)
-        await engine.commit_schema(self._ctx, delta, statements, changes=changes, counters=counters)
+        await engine.schema.commit(self._ctx, delta, statements, changes=changes, counters=counters)
         log.info(
             "backtracked to LSN %d of %s: %d commits undone, %d rows differed", target.lsn, state.to, diff.commits,
             state.rows,

@@ -173,14 +173,6 @@ class Engine:
         self.schema = SchemaChanges(self, self._swap_catalog)
         self.xa = XaRegistry(self)
         self._publish()
-        # These names stay until all callers use the parts.
-        self.with_table_exclusive, self.with_alter_turn = self.schema.with_table_exclusive, self.schema.with_alter_turn
-        self.with_names_exclusive, self.commit_schema = self.schema.with_names_exclusive, self.schema.commit
-        self.with_internal_change = self.schema.with_internal_change
-        self.create_internal_table = self.schema.create_internal_table
-        self.wait_for_capacity, self.get_pressure = self.backpressure.wait_for_capacity, self.backpressure.get_pressure
-        self.get_reader_pressure: Callable[[], float] = lambda: 0.0
-        self.backpressure.get_reader_pressure = lambda: self.get_reader_pressure()
 
     @classmethod
     async def open(

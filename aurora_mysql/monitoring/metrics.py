@@ -115,7 +115,11 @@ def collect_engine(engine: Engine) -> Sequence[Family]:
     families = [
         gauge("visible_lsn", engine.visible_lsn, "LSN of the newest commit that queries see here."),
         gauge("applied_lsn", engine.applied_lsn, "LSN of the newest commit applied to the DuckDB file."),
-        gauge("backlog_ratio", engine.get_pressure(), "Largest backlog of committed rows, as a share of its limit."),
+        gauge(
+            "backlog_ratio",
+            engine.backpressure.get_pressure(),
+            "Largest backlog of committed rows, as a share of its limit.",
+        ),
         counter("throttled_seconds", engine.throttle.throttled_s, "Time for which a backlog has limited commits."),
         counter("row_cache_hits", rows.hits, "BufferCacheHitRatio: row reads served from the row store."),
         counter("row_cache_misses", rows.misses, "BufferCacheHitRatio: row reads that had to query DuckDB."),

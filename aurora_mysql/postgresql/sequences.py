@@ -128,7 +128,7 @@ class SequenceCounters:
             await self._move_counter(ctx, sequence, value, is_called)
             return
         engine = self._engine
-        async with engine.with_table_exclusive(ctx, ()):
+        async with engine.schema.with_table_exclusive(ctx, ()):
             catalog = engine.catalog_of(ctx)
             current = catalog.objects.get(sequence.key)
             if current is None or (state := current.sequence) is None:
@@ -141,10 +141,10 @@ class SequenceCounters:
             if ctx.draft is not None and ctx.draft.has_changed("objects", current.key):
                 await ctx.draft.add(delta)
             elif ctx.private_catalog is not None and is_temporary_name(current.identity):
-                await engine.commit_schema(ctx, CatalogDelta(next_table_id=delta.next_table_id), ())
+                await engine.schema.commit(ctx, CatalogDelta(next_table_id=delta.next_table_id), ())
                 ctx.private_catalog.apply(delta)
             else:
-                await engine.commit_schema(ctx, delta, ())
+                await engine.schema.commit(ctx, delta, ())
 
     async def _move_counter(self, ctx: SessionContext, table: Table, value: int, is_called: bool) -> None:
         """Set an AUTO_INCREMENT counter. The log never lowers it, so a later writer may continue further up."""

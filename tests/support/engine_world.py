@@ -133,17 +133,17 @@ class World:
             next_table_id=max(t.id for t in tables) + 1,
         )
         statements = [s for t in tables for s in create_table_statements(t)]
-        await self.engine.commit_schema(self.session(), delta, statements)
+        await self.engine.schema.commit(self.session(), delta, statements)
 
     async def drop(self, table: Table) -> None:
         delta = CatalogDelta(tables={(table.database, table.name): None})
-        await self.engine.commit_schema(self.session(), delta, [f"DROP TABLE {table.physical_name}"], lock=[table])
+        await self.engine.schema.commit(self.session(), delta, [f"DROP TABLE {table.physical_name}"], lock=[table])
 
     async def add_column(self, table: Table, column: Column) -> Table:
         wider = replace(table, columns=(*table.columns, column))
         delta = CatalogDelta(tables={(table.database, table.name): wider})
         statement = f'ALTER TABLE {table.physical_name} ADD COLUMN "{column.name}" BIGINT'
-        await self.engine.commit_schema(self.session(), delta, [statement], lock=[table])
+        await self.engine.schema.commit(self.session(), delta, [statement], lock=[table])
         return wider
 
     async def put(self, table: Table, *rows: tuple[Any, ...]) -> int:

@@ -120,7 +120,7 @@ class Node:
 
     async def create_table(self) -> None:
         delta = CatalogDelta(databases={"d": Database("d")}, tables={("d", "t"): TABLE}, next_table_id=TABLE.id + 1)
-        await self.engine.commit_schema(SessionContext(1, User("a")), delta, create_statements())
+        await self.engine.schema.commit(SessionContext(1, User("a")), delta, create_statements())
 
     async def insert(self, *ids: int, value: str = "x") -> int:
         change = TableChange(TABLE.id, [(i, value) for i in ids])

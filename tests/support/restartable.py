@@ -63,7 +63,7 @@ class Restartable:
         if not self.volume.records:
             grant = Grant("admin", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
             delta = CatalogDelta(users={("admin", "%"): User("admin")}, grants={("admin", "%", "", ""): grant})
-            await engine.commit_schema(session.ctx, delta, ())
+            await engine.schema.commit(session.ctx, delta, ())
             await self.run("CREATE DATABASE d")
 
     async def restart(self) -> None:

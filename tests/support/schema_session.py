@@ -137,7 +137,7 @@ async def open_session(path: Path) -> SchemaSession:
     try:
         grant = Grant("admin", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
         delta = CatalogDelta(users={("admin", "%"): User("admin")}, grants={("admin", "%", "", ""): grant})
-        await engine.commit_schema(session.ctx, delta, ())
+        await engine.schema.commit(session.ctx, delta, ())
         await session.run("CREATE DATABASE d")
     except BaseException:
         await engine.close()

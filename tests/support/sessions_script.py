@@ -139,7 +139,7 @@ class Sessions:
             grants={("admin", "%", "", ""): grant},
             databases={"txn_case": Database("txn_case")},
         )
-        await self.engine.commit_schema(SessionContext(0, User("admin")), delta, ())
+        await self.engine.schema.commit(SessionContext(0, User("admin")), delta, ())
         return self
 
     async def __aexit__(self, *_: object) -> None:

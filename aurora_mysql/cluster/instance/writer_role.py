@@ -91,7 +91,7 @@ class WriterTerm:
             ring_bytes=size_recent_redo(instance.config.memory_bytes),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
-        instance.engine.get_reader_pressure = self.stream.get_pressure
+        instance.engine.backpressure.get_reader_pressure = self.stream.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.stream.list_prepared_indexes = lambda: list_prepared_indexes(instance.engine.row_store)
         self._origin_copier = OriginCopier(instance.checkpoints)
@@ -198,7 +198,7 @@ class WriterTerm:
         if not missing:
             return
         try:
-            await engine.commit_schema(SessionContext(0, INTERNAL_USER), delta, ())
+            await engine.schema.commit(SessionContext(0, INTERNAL_USER), delta, ())
         except MySQLError as error:  # a full disk must not keep the writer from serving
             log.warning("failed to create the roles %s; the next writer tries again: %s", ", ".join(missing), error)
 
@@ -275,7 +275,7 @@ class WriterTerm:
         user = with_password(restored, plugin, password)
         grant = Grant(user.user, user.host, "", "", frozenset({"ALL PRIVILEGES"}), True)
         delta = CatalogDelta(users={(user.user, user.host): user}, grants={(user.user, user.host, "", ""): grant})
-        await instance.engine.commit_schema(SessionContext(0, user), delta, ())
+        await instance.engine.schema.commit(SessionContext(0, user), delta, ())
         return user.user
 
     async def _watch_disk_space(self) -> None:

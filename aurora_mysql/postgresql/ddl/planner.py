@@ -149,9 +149,9 @@ class _Application:
         ctx.yields_to_clients = self._form.is_concurrent
         try:
             async with (
-                engine.with_alter_turn(ctx, self._altered[0])
+                engine.schema.with_alter_turn(ctx, self._altered[0])
                 if is_online and not self._changes[0].forbidden_rows
-                else engine.with_table_exclusive(ctx, [*self._altered, *self._dropped])
+                else engine.schema.with_table_exclusive(ctx, [*self._altered, *self._dropped])
             ):
                 yield
         finally:

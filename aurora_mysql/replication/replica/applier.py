@@ -170,7 +170,7 @@ class Applier:
         try:
             await self._save(replace(self._store.state.position, unfinished=part.name, prepared_xid=stored_xid))
             for key, define in XA_TABLES.items():
-                await self._engine.create_internal_table(self._ctx, key, define)
+                await self._engine.schema.create_internal_table(self._ctx, key, define)
             await registry.prepare(self._ctx, tx, xid, is_replicated=True)
             registry.share_locks(self._ctx)
         finally:

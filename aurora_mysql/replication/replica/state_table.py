@@ -51,7 +51,7 @@ class StateTable:
         self.state = state
 
     async def _write(self, ctx: SessionContext, tx: Transaction, row: Row) -> None:
-        table = await self._engine.create_internal_table(ctx, STATE_TABLE_KEY, _define_table)
+        table = await self._engine.schema.create_internal_table(ctx, STATE_TABLE_KEY, _define_table)
         if old := await get_for_update(tx, table, row[:1]):
             tx.update(table, old, row)
         else:

@@ -75,7 +75,7 @@ class LogStore:
     async def _commit(self, changes: Sequence[TableChange]) -> None:
         """Commit past the global read lock, whose holder may be waiting for the log's position."""
         engine = self._engine
-        await engine.wait_for_capacity()
+        await engine.backpressure.wait_for_capacity()
         lock_holder = engine.begin(NoSession(), isolation="READ-COMMITTED", autocommit=True)
         try:
             await lock_holder.use_table(self._table)
@@ -126,7 +126,7 @@ async def load_unlogged(engine: Engine) -> dict[str, str]:
 async def create_log(engine: Engine, cluster_id: str) -> None:
     """Start an empty log. The caller must begin to capture commits before it awaits anything."""
     session = NoSession()
-    table = await engine.create_internal_table(session, BINLOG_STATE_KEY, layout.define_state_table)
+    table = await engine.schema.create_internal_table(session, BINLOG_STATE_KEY, layout.define_state_table)
     await wait_for_earlier_commits(engine)
     earlier = await load_state(engine)
     # A skipped GTID counts as purged, so the replicas of an earlier log get an error instead of missing changes.
@@ -136,13 +136,13 @@ async def create_log(engine: Engine, cluster_id: str) -> None:
     progress = Progress(cluster_id, lsn, next_gtid, file_number, 0)
     rows = [layout.pack_state_row(layout.PROGRESS_ROW, progress), layout.pack_state_row(layout.FILES_ROW, ())]
     session.schema_changes = [TableChange(table.id, rows)]
-    await engine.create_internal_table(session, layout.CHUNK_TABLE_KEY, layout.define_chunk_table)
+    await engine.schema.create_internal_table(session, layout.CHUNK_TABLE_KEY, layout.define_chunk_table)
 
 
 async def discard_log(engine: Engine) -> None:
     if (table := engine.catalog.tables.get(layout.CHUNK_TABLE_KEY)) is not None:
         delta = CatalogDelta(tables={layout.CHUNK_TABLE_KEY: None})
-        await engine.commit_schema(NoSession(), delta, drop_table_statements([table]), lock=[table])
+        await engine.schema.commit(NoSession(), delta, drop_table_statements([table]), lock=[table])
 
 
 async def _select(engine: Engine, table: Table, columns: str, clauses: str, *params: int) -> Sequence[Row]:

@@ -31,7 +31,7 @@ async def load_history(engine: Engine) -> dict[tuple[str, str], int]:
 async def record_progress(engine: Engine, key: tuple[str, str], time_us: int) -> None:
     """Record that no execution of an event is due up to `time_us`."""
     session = NoSession()
-    table = await engine.create_internal_table(session, _TABLE_KEY, _define_table)
+    table = await engine.schema.create_internal_table(session, _TABLE_KEY, _define_table)
     tx, row = engine.begin(session, autocommit=True), (key[0].encode(), key[1].encode(), time_us)
     try:
         if (old := await get_for_update(tx, table, row[:2])) is None:

@@ -206,9 +206,9 @@ class EventScheduler:
         if replacement is None:
             ctx.ddl_text = f"DROP EVENT IF EXISTS {backtick(event.name)}"
         try:
-            async with services.engine.with_table_exclusive(ctx, ()):
+            async with services.engine.schema.with_table_exclusive(ctx, ()):
                 if services.engine.catalog.events.get(key) is event:  # it may have changed during the wait
-                    await services.engine.commit_schema(ctx, CatalogDelta(events={key: replacement}), ())
+                    await services.engine.schema.commit(ctx, CatalogDelta(events={key: replacement}), ())
         except MySQLError as error:
             if error.errno != mysql_error(1836).errno:
                 raise

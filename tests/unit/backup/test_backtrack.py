@@ -142,15 +142,15 @@ def test_backtrack_undoes_schema_changes(tmp_path: Path, what: str) -> None:
         before, catalog = instant_us(), engine.catalog
         key = ("d", "t")
         if what == "rename":
-            await engine.commit_schema(CTX, CatalogDelta(tables={key: None, ("d", "z"): replace(TABLE, name="z")}), ())
+            await engine.schema.commit(CTX, CatalogDelta(tables={key: None, ("d", "z"): replace(TABLE, name="z")}), ())
         elif what == "altered and back":
-            await engine.commit_schema(CTX, CatalogDelta(tables={key: replace(TABLE, comment="new")}), ())
+            await engine.schema.commit(CTX, CatalogDelta(tables={key: replace(TABLE, comment="new")}), ())
         else:
-            await engine.commit_schema(CTX, CatalogDelta(tables={key: None}), ["DROP TABLE t1"])
+            await engine.schema.commit(CTX, CatalogDelta(tables={key: None}), ["DROP TABLE t1"])
         if what == "drop and create":
             new = replace(TABLE, id=2)
             statements = [s.replace("t1", "t2") for s in create_statements()]
-            await engine.commit_schema(CTX, CatalogDelta(tables={key: new}, next_table_id=3), statements)
+            await engine.schema.commit(CTX, CatalogDelta(tables={key: new}, next_table_id=3), statements)
         after, gone = instant_us(), engine.catalog
         state = await backtrack_to(writer, before)
         assert await read_rows(writer) == {i: f"v{i}" for i in range(1, 20)}
@@ -164,7 +164,7 @@ def test_backtrack_undoes_schema_changes(tmp_path: Path, what: str) -> None:
         await work(writer, reader)
         if writer.engine.catalog.table("d", "t") is None:
             # `with_nodes` compares the instances by this table, so it must exist.
-            await writer.engine.commit_schema(
+            await writer.engine.schema.commit(
                 CTX,
                 CatalogDelta(
                     tables={("d", "t"): _table_with_new_id(writer)},

@@ -62,7 +62,7 @@ def test_ids_continue_after_all_successors_of_a_table(tmp_path):
             await writer.promote()
             client, grant = Client(writer), Grant("a", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
             delta = CatalogDelta(users={("a", "%"): User("a")}, grants={("a", "%", "", ""): grant})
-            await writer.engine.commit_schema(client.ctx, delta, ())
+            await writer.engine.schema.commit(client.ctx, delta, ())
             await client.run("CREATE DATABASE d")
             for name in CASES:
                 await client.run(CREATE, t=name)

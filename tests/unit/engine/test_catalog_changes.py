@@ -22,7 +22,7 @@ async def create(world: World, first: int, count: int, *, stored: bool = False) 
     tables = [table(number) for number in range(first, first + count)]
     delta = CatalogDelta(tables={(t.database, t.name): t for t in tables}, next_table_id=first + count)
     statements = [sql for t in tables for sql in create_table_statements(t)] if stored else []
-    await world.engine.commit_schema(world.session(), delta, statements)
+    await world.engine.schema.commit(world.session(), delta, statements)
 
 
 def meta_bytes(engine: Engine) -> int:
@@ -65,7 +65,7 @@ def test_rows_of_a_dropped_table_are_not_applied(tmp_path: Path) -> None:
         await world.put(dropped, (1, 2, 3))
         await world.put(kept, (1, 2, 3))
         delta = CatalogDelta(tables={(dropped.database, dropped.name): None})
-        await engine.commit_schema(world.session(), delta, drop_table_statements([dropped]), lock=[dropped])
+        await engine.schema.commit(world.session(), delta, drop_table_statements([dropped]), lock=[dropped])
         assert engine._applier.rows_applied == 1
         assert engine.column_store.root.execute("FROM vol.main.t11").fetchall() == [(1, 2, 3)]
 

@@ -16,7 +16,7 @@ from tests.support.engine_world import ITEMS, LINES, World, until, with_world
 
 async def change(world: World, table: Table, *more: str) -> int:
     delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table.id + 1)
-    return await world.engine.commit_schema(world.session(), delta, [*create_table_statements(table), *more])
+    return await world.engine.schema.commit(world.session(), delta, [*create_table_statements(table), *more])
 
 
 def test_change_that_duckdb_refuses_is_not_logged(tmp_path: Path) -> None:

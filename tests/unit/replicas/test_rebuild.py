@@ -81,7 +81,7 @@ def handle_failure(directory, error):
 async def add_table(writer, table_id):
     table = dataclasses.replace(TABLE, id=table_id, name=f"t{table_id}")
     delta = CatalogDelta(tables={("d", table.name): table}, next_table_id=table_id + 1)
-    await writer.engine.commit_schema(CTX, delta, create_table_statements(table))
+    await writer.engine.schema.commit(CTX, delta, create_table_statements(table))
     return table
 
 

@@ -81,10 +81,10 @@ def schema_plan(plan_ctx: PlanContext, delta: Callable[[SessionContext, Catalog]
     engine = plan_ctx.engine
 
     async def run(ctx: SessionContext) -> None:
-        async with engine.with_table_exclusive(ctx, ()):
+        async with engine.schema.with_table_exclusive(ctx, ()):
             change = delta(ctx, engine.catalog)
             if change is not None:
-                await engine.commit_schema(ctx, change, ())
+                await engine.schema.commit(ctx, change, ())
 
     return ActionPlan(run, schema=True)
 

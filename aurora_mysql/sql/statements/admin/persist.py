@@ -37,11 +37,11 @@ async def persist_variables(
     ignores_read_lock = values.keys() <= set(SERVER_MODES)
     async with (
         _pausing_writes(engine, ctx, is_needed=stops_writes),
-        engine.with_internal_change(ctx, ignores_read_lock=ignores_read_lock or stops_writes),
+        engine.schema.with_internal_change(ctx, ignores_read_lock=ignores_read_lock or stops_writes),
     ):
-        await engine.commit_schema(ctx, CatalogDelta(globals=dict(values)), ())
+        await engine.schema.commit(ctx, CatalogDelta(globals=dict(values)), ())
         if transient:
-            await engine.commit_schema(ctx, CatalogDelta(globals=dict.fromkeys(transient)), ())
+            await engine.schema.commit(ctx, CatalogDelta(globals=dict.fromkeys(transient)), ())
 
 
 @asynccontextmanager

@@ -158,9 +158,9 @@ def _plan_set_configuration(arguments: list[str], plan_ctx: PlanContext) -> Plan
     async def run(ctx: SessionContext) -> None:
         setting, value = [await evaluate(text, plan_ctx.services, ctx) for text in arguments]
         hours = _validate_setting(setting, value)
-        async with engine.with_table_exclusive(ctx, ()):
+        async with engine.schema.with_table_exclusive(ctx, ()):
             if hours != engine.catalog.globals.get(RETENTION_KEY):
-                await engine.commit_schema(ctx, CatalogDelta(globals={RETENTION_KEY: hours}), ())
+                await engine.schema.commit(ctx, CatalogDelta(globals={RETENTION_KEY: hours}), ())
 
     return ActionPlan(run, schema=True)
 

@@ -67,7 +67,7 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
 
 async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
     engine, table = run.engine, run.get_table(spec.database, spec.name)
-    async with engine.with_alter_turn(run.ctx, table) as turn:
+    async with engine.schema.with_alter_turn(run.ctx, table) as turn:
         if table.id in engine.crashed:
             raise mysql_error(1194, table.name)
         if spec.keys_switch:
@@ -227,7 +227,7 @@ class _Alteration:
     async def _commit(self, work: Validation) -> None:
         run, table, altered, engine = self._run, self._table, self._altered, self._run.engine
         locked = [table, *self._list_parents_to_lock()]
-        async with engine.with_table_exclusive(run.ctx, locked):
+        async with engine.schema.with_table_exclusive(run.ctx, locked):
             # Other tables may have changed meanwhile, and with them what the definition may refer to.
             if run.catalog is not self._catalog and await self._define(run.catalog) != altered:
                 raise StalePlanError("the schema has changed")

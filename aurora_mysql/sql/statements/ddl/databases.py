@@ -54,7 +54,7 @@ async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
     engine, ctx = run.engine, run.ctx
     async with reserve_names(engine, ctx, [name], database_mode="X"):
         names = list(_remove_contents(run.catalog, name).tables) if _can_drop(run.catalog, name) else []
-        async with engine.with_names_exclusive(ctx, names, ()):
+        async with engine.schema.with_names_exclusive(ctx, names, ()):
             catalog = run.catalog
             if not _can_drop(catalog, name):
                 return raise_or_note(run, 1008, name, lenient=if_exists)

@@ -111,9 +111,11 @@ class DdlRun:
         engine, ctx = self.engine, self.ctx
         async with (
             reserve_names(engine, ctx, [self.resolve_schema(name) for name in databases], new_names),
-            engine.with_names_exclusive(ctx, tables, ())
+            engine.schema.with_names_exclusive(ctx, tables, ())
             if ctx.draft is None
-            else engine.with_table_exclusive(ctx, [table for name in tables if (table := self.catalog.table(*name))]),
+            else engine.schema.with_table_exclusive(
+                ctx, [table for name in tables if (table := self.catalog.table(*name))]
+            ),
         ):
             yield
 
@@ -130,7 +132,7 @@ class DdlRun:
         delta = delta if ctx.amend_delta is None else ctx.amend_delta(delta)
         if ctx.draft is None:
             before = self.engine.catalog
-            await self.engine.commit_schema(ctx, delta, statements, lock=lock, changes=changes)
+            await self.engine.schema.commit(ctx, delta, statements, lock=lock, changes=changes)
             if ctx.table_locks:
                 follow_schema_change(self.engine, ctx, before, delta)
         else:

@@ -58,7 +58,7 @@ async def create_table(run: DdlRun, spec: TableSpec) -> Result:
     async with reserve_names(run.engine, run.ctx, (), [key]):
         if spec.select:
             return await _create_from_select(run, spec)
-        async with run.engine.with_table_exclusive(run.ctx, ()):
+        async with run.engine.schema.with_table_exclusive(run.ctx, ()):
             if _is_skipped(run, spec):
                 return ok_with_note(run, 1050, spec.name)
             if spec.like is None:
@@ -82,10 +82,10 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
     table, spec = await _define_table(run, add_selected_columns(run, spec, selected))
     async with AsyncExitStack() as stack:
         for parent in sorted(_list_parents(run, table), key=lambda parent: parent.id):
-            await (await stack.enter_async_context(engine.with_alter_turn(ctx, parent))).lock_table()
+            await (await stack.enter_async_context(engine.schema.with_alter_turn(ctx, parent))).lock_table()
         rows = await stack.enter_async_context(open_scratch_table(run, table))
         result, changes = await build_changes(run, spec, rows.table, selected)
-        async with engine.with_table_exclusive(ctx, ()):
+        async with engine.schema.with_table_exclusive(ctx, ()):
             if _is_skipped(run, spec):
                 return ok_with_note(run, 1050, spec.name)
             if run.catalog is not catalog:
@@ -217,7 +217,7 @@ async def truncate_table(run: DdlRun, name: Name) -> Result:
 
 async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
     """Empty the tables, which may reference each other, in one schema change."""
-    async with run.engine.with_table_exclusive(run.ctx, tables):
+    async with run.engine.schema.with_table_exclusive(run.ctx, tables):
         catalog = run.catalog
         refuse_referenced(run, catalog, tables, 1701)
         empty = {
@@ -240,7 +240,7 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
     )
     async with (
         reserve_names(run.engine, run.ctx, [database for database, _ in sources], targets),
-        run.engine.with_names_exclusive(run.ctx, sources, targets),
+        run.engine.schema.with_names_exclusive(run.ctx, sources, targets),
     ):
         before = run.catalog
         catalog = before

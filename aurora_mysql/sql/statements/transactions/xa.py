@@ -40,7 +40,7 @@ async def start(services: InstanceServices, ctx: SessionContext, xid: Xid) -> No
         raise mysql_error(1836)
     await statements.rollback(ctx)  # it began implicitly, and is empty
     for key, define in XA_TABLES.items():
-        await engine.create_internal_table(ctx, key, define)
+        await engine.schema.create_internal_table(ctx, key, define)
     engine.xa.attach(xid)
     statements.begin(services, ctx)
     assert ctx.transaction is not None
@@ -66,7 +66,7 @@ async def prepare(services: InstanceServices, ctx: SessionContext, xid: Xid) -> 
     """Run XA PREPARE. Raises 1397, 1399, or an error of `XaRegistry.prepare`, which ends the session's transaction."""
     engine, branch = services.engine, _get_branch(ctx, xid, XaState.IDLE)
     for key, define in XA_TABLES.items():
-        await engine.create_internal_table(ctx, key, define)
+        await engine.schema.create_internal_table(ctx, key, define)
     transaction, ctx.transaction = ctx.transaction, None
     assert transaction is not None
     try:

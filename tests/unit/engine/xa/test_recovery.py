@@ -48,7 +48,7 @@ async def promote_with_sql(node: Node) -> Accounts:
     if not node.engine.catalog.users:
         grant = Grant("admin", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
         delta = CatalogDelta(users={("admin", "%"): User("admin")}, grants={("admin", "%", "", ""): grant})
-        await node.engine.commit_schema(SessionContext(0, User("admin")), delta, ())
+        await node.engine.schema.commit(SessionContext(0, User("admin")), delta, ())
     return sql
 
 

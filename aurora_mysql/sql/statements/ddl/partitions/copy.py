@@ -106,7 +106,9 @@ async def try_copy_partitions(run: DdlRun, turn: AlterTurn, table: Table, action
         for copy in copies:
             stack.push_async_callback(copy.close)
         if receiver is not None:
-            await (await stack.enter_async_context(run.engine.with_alter_turn(run.ctx, receiver.old))).lock_table()
+            await (
+                await stack.enter_async_context(run.engine.schema.with_alter_turn(run.ctx, receiver.old))
+            ).lock_table()
             plan_exchange(run, table, action)  # a new foreign key may reference the other table
             await _take_other_rows(run, split, receiver, condition)
         await process_rows(run, turn, split, await batches.count_rows(run, table))
@@ -127,7 +129,7 @@ async def _take_other_rows(run: DdlRun, split: _Split, receiver: _Copy, conditio
 
 async def _commit(run: DdlRun, copies: Sequence[_Copy]) -> None:
     engine, locked = run.engine, [copy.old for copy in copies]
-    async with engine.with_table_exclusive(run.ctx, locked):
+    async with engine.schema.with_table_exclusive(run.ctx, locked):
         tables, statements, first_id = dict[tuple[str, str], Table | None](), list[str](), engine.catalog.next_table_id
         for table_id, copy in enumerate(copies, first_id):
             outcome = await copy.finish(table_id)

@@ -52,7 +52,7 @@ def plan_exchange(run: DdlRun, table: Table, action: PartitionAction) -> tuple[T
 async def exchange_partition(run: DdlRun, turn: AlterTurn, table: Table, action: PartitionAction) -> Result:
     """Swap the rows under the tables' locks. Raises 1737 if one doesn't fit the partition, also WITHOUT VALIDATION."""
     other, condition = plan_exchange(run, table, action)
-    async with run.engine.with_alter_turn(run.ctx, other) as other_turn:
+    async with run.engine.schema.with_alter_turn(run.ctx, other) as other_turn:
         for one_turn in (turn, other_turn) if table.id < other.id else (other_turn, turn):
             await one_turn.lock_table()
         plan_exchange(run, table, action)  # a new foreign key may reference the other table

@@ -33,7 +33,7 @@ class HiddenTable:
 
     async def create(self, definition: Table, *, indexes_only_key: bool = False) -> Table:
         engine, ctx = self._engine, self._run.ctx
-        async with engine.with_internal_change(ctx):
+        async with engine.schema.with_internal_change(ctx):
             table_id = engine.catalog.next_table_id
             table = self.table = replace(
                 definition.with_new_storage(table_id),
@@ -48,7 +48,7 @@ class HiddenTable:
             # A replica's position must wait for the statement's last commit.
             attached, ctx.schema_changes = ctx.schema_changes, ()
             try:
-                await engine.commit_schema(
+                await engine.schema.commit(
                     ctx, delta, create_table_statements(table, indexes_only_key=indexes_only_key)
                 )
             finally:
@@ -64,7 +64,7 @@ class HiddenTable:
         if len(self._lsns) == _MAX_UNAPPLIED_COMMITS:
             await engine.apply_queue.wait(self._lsns.popleft(), ())
         await self.wait_for_row_store()
-        await engine.wait_for_capacity()
+        await engine.backpressure.wait_for_capacity()
         if not engine.is_current(table):
             raise StalePlanError("the hidden table is gone")
         change = TableChange(table.id, inserts, deletes, None if deletes or replaces else RowsBefore())
@@ -98,10 +98,10 @@ async def drop_hidden_tables(engine: Engine, tables: Sequence[Table]) -> None:
     """Drop those of the tables that still exist. After a failure they are left to the next writer."""
     session = NoSession()
     try:
-        async with engine.with_internal_change(session, ignores_read_lock=True):
+        async with engine.schema.with_internal_change(session, ignores_read_lock=True):
             if present := [table for table in tables if _exists(engine, table)]:
                 delta = CatalogDelta(tables={(table.database, table.name): None for table in present})
-                await engine.commit_schema(session, delta, drop_table_statements(present))
+                await engine.schema.commit(session, delta, drop_table_statements(present))
                 log.info("dropped the copy of an interrupted ALTER TABLE")
     except MySQLError as error:
         log.warning("failed to drop the copy of an interrupted ALTER TABLE; the next writer tries again: %s", error)

@@ -44,7 +44,9 @@ class Pacer:
         began_s, earlier, self._commits = time.monotonic(), self._commits, self._count_commits()
         if (client_commits := self._commits - earlier - 1) > 0:
             await asyncio.sleep(compute_pause_s(began_s - self._resumed_s, client_commits))
-            while self._engine.get_pressure() > _MAX_PRESSURE and time.monotonic() < began_s + _MAX_PAUSE_S:
+            while (
+                self._engine.backpressure.get_pressure() > _MAX_PRESSURE and time.monotonic() < began_s + _MAX_PAUSE_S
+            ):
                 await asyncio.sleep(_POLL_S)
         self._resumed_s = time.monotonic()
 

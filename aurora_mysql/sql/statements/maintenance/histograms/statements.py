@@ -90,7 +90,7 @@ async def _change_histograms(run: DdlRun, table: Table, request: _Request) -> li
     """Commit the changes that are possible, and return the type and text of each message."""
     histograms, columns = read_histograms(table), {column.name.lower(): column for column in table.user_columns}
     messages: dict[str, list[tuple[str, str]]] = {}
-    async with run.engine.with_alter_turn(run.ctx, table):
+    async with run.engine.schema.with_alter_turn(run.ctx, table):
         for name in request.columns:
             column = columns.get(name.lower())
             try:

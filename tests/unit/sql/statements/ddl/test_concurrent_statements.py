@@ -75,7 +75,7 @@ class Sessions:
 
     def store(self, delta):
         """Change the catalog as no statement can."""
-        commit = self.engine.commit_schema(NoSession(), delta, ())
+        commit = self.engine.schema.commit(NoSession(), delta, ())
         task = self.server.call(lambda: self.server.loop.create_task(commit))
         wait_for(task.done, 10, "the commit", every_s=0.002)
         task.result()

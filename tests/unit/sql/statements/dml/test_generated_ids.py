@@ -205,7 +205,7 @@ def test_a_stored_nondeterministic_generated_column_stays_usable(db: Database) -
     table = db.engine.catalog.tables["txn_case", "t"]
     stored = replace(table, columns=(table.columns[0], replace(table.columns[1], generated="unix_timestamp()")))
     delta = CatalogDelta(tables={("txn_case", "t"): stored})
-    db.runner.run(db.engine.commit_schema(db.sessions.context("a"), delta, (), lock=[table]))
+    db.runner.run(db.engine.schema.commit(db.sessions.context("a"), delta, (), lock=[table]))
     db.run("INSERT INTO t (id) VALUES (1)", "ALTER TABLE t ADD n INT, ADD KEY (g)", "UPDATE t SET n = 2")
     assert db.run("SELECT id, n, g > 1700000000 FROM t") == "1,2,1"
 
