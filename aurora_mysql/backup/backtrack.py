@@ -34,7 +34,7 @@ from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_tab
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.auto_increment import find_next_value
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import MySQLError, StalePlanError, StorageError
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import spill_changes
@@ -321,7 +321,7 @@ class Backtrack:
                 except StalePlanError:
                     raise _RetryBacktrack from None  # An interrupted ALTER TABLE has dropped its copy.
                 except MySQLError as error:
-                    if error.errno not in (1205, 1213) or attempt == _MAX_LOCK_ATTEMPTS - 1:
+                    if error.errno not in (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK) or attempt == _MAX_LOCK_ATTEMPTS - 1:
                         raise
                     continue
                 try:

@@ -12,7 +12,7 @@ import msgpack
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.core._native import Counters
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Commit
 
 #: Exclusive upper bound of generated values.
@@ -70,7 +70,7 @@ class AutoIncrement:
             lowest = max(stored or max(table.auto_increment, 1), 0 if as_sequence else self._find_unstored(table))
             first = lowest + (offset - lowest) % step
             if first + count > AUTO_INCREMENT_LIMIT:
-                raise mysql_error(1467)
+                raise mysql_error(ER.AUTOINC_READ_FAILED)
             if self.counters.compare_and_set(table.id, stored, first + count):
                 return first
 
@@ -85,7 +85,7 @@ class AutoIncrement:
             first, end = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY), _SEPARATE_KEYS_END
             self._next_separate_key[table.id] = first + count
         if first + count > end:
-            raise mysql_error(1114, table.name)
+            raise mysql_error(ER.RECORD_FILE_FULL, table.name)
         return first
 
     def _needs_separate_keys(self, table: Table) -> bool:

@@ -17,7 +17,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.commit_log import InFlight, is_large
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.throttle import Throttle
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import load_change
@@ -137,7 +137,7 @@ def _split_commit(changes: Sequence[TableChange]) -> Iterator[NetRows]:
 
 def _get_before(change: TableChange) -> RowsBefore:
     if change.before is None:
-        raise mysql_error(1114, "volume")
+        raise mysql_error(ER.RECORD_FILE_FULL, "volume")
     return change.before
 
 

@@ -15,7 +15,7 @@ from typing import Protocol
 from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, mysql_error
+from aurora_mysql.errors import ER, FencedError, QuorumLostError, StorageError, mysql_error
 from aurora_mysql.redo.codec import encode_commit, encode_large_commit
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.large_body import CompressedChanges
@@ -188,7 +188,7 @@ class CommitLog:
         self._in_flight.clear()
         self._blocked.clear()
         self._gathered.clear()
-        _fail(items, lambda: mysql_error(1836))
+        _fail(items, lambda: mysql_error(ER.READ_ONLY_MODE))
 
     async def commit(
         self, commit: Commit, finish: Callable[[], None] | None = None, *, ignores_size_limit: bool = False
@@ -207,7 +207,7 @@ class CommitLog:
             spare_bytes = None
             if not self._volume.may_grow and not ignores_size_limit:
                 if _adds_rows(commit, self.binlog):
-                    raise mysql_error(1114, "volume")
+                    raise mysql_error(ER.RECORD_FILE_FULL, "volume")
                 if self.binlog is None:  # row events need the deleted rows
                     _omit_old_rows(commit)
                 elif commit.schema is None and commit.changes:
@@ -217,11 +217,11 @@ class CommitLog:
                 changes = await self._loop.run_in_executor(None, self._compress, commit)
                 # These rows would take the space of the checkpoints that can free the disk.
                 if spare_bytes is not None and changes.raw_bytes > spare_bytes:
-                    raise mysql_error(1114, "binary log")
+                    raise mysql_error(ER.RECORD_FILE_FULL, "binary log")
             if not self._writable.is_set():
                 await self._wait_writable()
             if self._fenced is not None:
-                raise mysql_error(1836)
+                raise mysql_error(ER.READ_ONLY_MODE)
             future: asyncio.Future[None] = self._loop.create_future()
             self.enqueue(InFlight(commit, [], finish, _make_resolver(future)), changes)
         except BaseException:
@@ -237,9 +237,9 @@ class CommitLog:
             changes = CompressedChanges(commit.changes, self._directory, yield_gil)
         except OSError as error:
             log.warning("a temporary file of a large commit has failed: %s", error)
-            raise mysql_error(1114, "redo log") from None
+            raise mysql_error(ER.RECORD_FILE_FULL, "redo log") from None
         if changes.is_spilled and not self._volume.has_room(changes.size_bytes):
-            raise mysql_error(1114, "redo log")
+            raise mysql_error(ER.RECORD_FILE_FULL, "redo log")
         return changes
 
     @property
@@ -331,11 +331,16 @@ class CommitLog:
         for item in self._in_flight:
             if item.done is not None and item.begun_s <= expired_s:
                 reason = "the volume has lost its write quorum; the transaction commits when copies return"
-                item.notify(mysql_error(1180, 5, reason))
+                item.notify(mysql_error(ER.ERROR_DURING_COMMIT, 5, reason))
         unwritten = []
         while self._blocked and self._blocked[0].begun_s <= expired_s:
             unwritten.append(self._blocked.popleft())
-        _fail(unwritten, lambda: mysql_error(1180, 5, "the volume has lost its write quorum; nothing was committed"))
+        _fail(
+            unwritten,
+            lambda: mysql_error(
+                ER.ERROR_DURING_COMMIT, 5, "the volume has lost its write quorum; nothing was committed"
+            ),
+        )
 
     async def settled(self) -> None:
         """Wait until all commits that are pending now have completed or failed."""
@@ -349,13 +354,15 @@ class CommitLog:
 
     async def _wait_writable(self) -> None:
         if self._full:
-            raise mysql_error(1114, "redo log")
+            raise mysql_error(ER.RECORD_FILE_FULL, "redo log")
         await ensure_task()
         try:
             async with asyncio.timeout(self._timeout_s):
                 await self._writable.wait()
         except TimeoutError:
-            raise mysql_error(1180, 5, "the volume has no write quorum; nothing was committed") from None
+            raise mysql_error(
+                ER.ERROR_DURING_COMMIT, 5, "the volume has no write quorum; nothing was committed"
+            ) from None
 
     def _release(self, vdl: int) -> None:
         if vdl <= self._announced or self._fenced is not None:
@@ -417,10 +424,10 @@ def is_large(commit: Commit) -> bool:
 def _make_refusal(error: Exception) -> Callable[[], Exception]:
     """Return a function that builds the error for a client whose commit the volume has refused."""
     if isinstance(error, FencedError):
-        return lambda: mysql_error(1836)
+        return lambda: mysql_error(ER.READ_ONLY_MODE)
     if isinstance(error, StorageError):
         log.error("the volume refused a commit: %s", error)
-        return lambda: mysql_error(1114, "redo log")
+        return lambda: mysql_error(ER.RECORD_FILE_FULL, "redo log")
     return lambda: error
 
 

@@ -12,12 +12,11 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.state import EngineState
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 
 _RESOURCE = ("schema",)
 #: Later requests for a table queue behind an exclusive one, so a change that yields to them asks only briefly.
 _BRIEF_WAIT_S, _PAUSE_S = 0.05, 0.5
-_LOCK_WAIT_TIMEOUT = 1205
 _Name = tuple[str, str]
 
 
@@ -190,7 +189,9 @@ class DdlLock:
     ) -> None:
         locks, name = self._engine.locks, (table.database, table.name)
         if checks_lock_tables and ctx.table_locks and ctx.table_locks.get(name) != "WRITE":
-            raise mysql_error(1099 if name in ctx.table_locks else 1100, table.name)
+            raise mysql_error(
+                ER.TABLE_NOT_LOCKED_FOR_WRITE if name in ctx.table_locks else ER.TABLE_NOT_LOCKED, table.name
+            )
         if self._needs_turn(owner, ctx, table):
             # A request for the metadata lock would stop the table's clients until a running ALTER TABLE ends.
             await locks.acquire(owner, ("schema", table.id), "S", timeout_s)
@@ -201,7 +202,7 @@ class DdlLock:
                 await locks.acquire(owner, ("m", table.id), "X", _BRIEF_WAIT_S)
                 return
             except MySQLError as error:
-                if error.errno != _LOCK_WAIT_TIMEOUT:
+                if error.errno != ER.LOCK_WAIT_TIMEOUT:
                     raise
             await asyncio.sleep(_PAUSE_S)
         await locks.acquire(owner, ("m", table.id), "X", max(end_s - time.monotonic(), _BRIEF_WAIT_S))

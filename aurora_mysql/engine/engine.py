@@ -50,7 +50,7 @@ from aurora_mysql.engine.schema_changes import SchemaChanges
 from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
-from aurora_mysql.errors import CheckpointBlockedError, StorageError, mysql_error
+from aurora_mysql.errors import ER, CheckpointBlockedError, StorageError, mysql_error
 from aurora_mysql.redo.frames import PreparedIndexes
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
@@ -225,7 +225,7 @@ class Engine:
     def commit_log(self) -> CommitLog:
         """The writer's commit log. Raises error 1836 on a reader."""
         if self._log is None:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         return self._log
 
     @property

@@ -14,7 +14,7 @@ from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.ddl_lock import AlterTurn, DdlLock
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 
 
@@ -37,7 +37,7 @@ class SchemaChanges:
             StalePlanError: if a table has changed since the caller planned the statement.
         """
         if not self._engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         return self._lock.hold(ctx, tables, self._engine.get_metadata_timeout_s(ctx))
 
     def with_names_exclusive(
@@ -48,7 +48,7 @@ class SchemaChanges:
         Sessions that wait for one of `names` can't get in between if one of `later_names` is dropped.
         """
         if not self._engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         return self._lock.hold_names(ctx, names, later_names, self._engine.get_metadata_timeout_s(ctx))
 
     def with_alter_turn(self, ctx: ClientSession, table: Table) -> contextlib.AbstractAsyncContextManager[AlterTurn]:
@@ -57,7 +57,7 @@ class SchemaChanges:
         It raises the errors of :meth:`with_table_exclusive`.
         """
         if not self._engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         return self._lock.hold_turn(ctx, table, self._engine.get_metadata_timeout_s(ctx))
 
     def with_internal_change(
@@ -66,7 +66,7 @@ class SchemaChanges:
         """Return a context like :meth:`with_table_exclusive` for the server's own tables and persisted variables, to
         which the write guard doesn't apply."""
         if not self._engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         timeout_s = self._engine.get_metadata_timeout_s(ctx)
         return self._lock.hold(ctx, (), timeout_s, is_guarded=False, ignores_read_lock=ignores_read_lock)
 

@@ -32,7 +32,7 @@ from aurora_mysql.engine.private_catalog import PrivateCatalog, merge_deltas
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
 
 if TYPE_CHECKING:
@@ -205,7 +205,7 @@ class SchemaDraft:
         changes: Sequence[TableChange] = (),
     ) -> None:
         if len(self._drafts) + len(drafts) > MAX_DRAFTS:
-            raise mysql_error(1235, f"more than {MAX_DRAFTS} changes of tables in one transaction")
+            raise mysql_error(ER.NOT_SUPPORTED_YET, f"more than {MAX_DRAFTS} changes of tables in one transaction")
         by_id = {table.id: table for table in drafts}
         self._drafts.update(by_id)  # first, because a cancelled commit may still take effect
         await self._engine.schema.commit(self._ctx, replace(delta, drafts=by_id), statements, changes=changes)
@@ -266,11 +266,11 @@ class SchemaDraft:
             for key, definition in getattr(delta, kind).items():
                 before, current = getattr(original, kind)[key], getattr(catalog, kind).get(key)
                 if definition is not None and key[0] not in catalog.databases:
-                    raise mysql_error(1049, key[0])
+                    raise mysql_error(ER.BAD_DB_ERROR, key[0])
                 if before is None and definition is not None and (current is not None or key in catalog.views):
-                    raise mysql_error(1050, key[-1])
+                    raise mysql_error(ER.TABLE_EXISTS_ERROR, key[-1])
                 if current is not before:
-                    raise mysql_error(1412)
+                    raise mysql_error(ER.TABLE_DEF_CHANGED)
         self._check_dependencies(delta)
 
     def _check_dependencies(self, delta: CatalogDelta) -> None:
@@ -279,13 +279,13 @@ class SchemaDraft:
             return
         after, seen = self._engine.catalog.apply(delta), self._seen_objects.values()
         if may_use_missing(list_definitions(delta), (one for one in seen if one.key not in delta.objects), after):
-            raise mysql_error(1412)
+            raise mysql_error(ER.TABLE_DEF_CHANGED)
         dropped = [one for one in seen if one.key in delta.objects and one.key not in after.objects]
         if dropped:
             changed = list_definitions(self._first_catalog.difference(after))
             own = set(map(id, list_definitions(delta)))
             if may_use_missing([one for one in changed if id(one) not in own], dropped, after):
-                raise mysql_error(1412)
+                raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     async def discard(self) -> None:
         """Drop the remaining drafts and release the locks. This continues if the caller is cancelled."""

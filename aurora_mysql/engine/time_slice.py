@@ -10,7 +10,7 @@ from time import perf_counter
 from typing import Any, TypeVar
 
 from aurora_mysql.engine.locks.manager import Interruptible
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 _Item = TypeVar("_Item")
 _Value = TypeVar("_Value")
@@ -38,7 +38,7 @@ async def wait_unless_killed(
     finally:
         callbacks.remove(end)
     if ctx is not None and ctx.kill_query:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
 
 
 async def run_to_end(steps: Iterator[None]) -> None:
@@ -99,5 +99,5 @@ class TimeSlice:
         """Yield for one event loop iteration and start a new slice. Raises error 1317 if the statement was killed."""
         await asyncio.sleep(0)
         if self._ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         self._until_s = perf_counter() + SLICE_S

@@ -6,8 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from pymysql.constants import ER
-
+from aurora_mysql.errors import ER
 from aurora_mysql.migration import rds
 from aurora_mysql.migration.checks import list_global_privileges
 from aurora_mysql.migration.client import Client, StatementError, quote_name

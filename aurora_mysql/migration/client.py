@@ -12,10 +12,10 @@ from functools import cached_property
 from typing import Any
 
 import pymysql
-from pymysql.constants import CLIENT, COMMAND, CR, ER
+from pymysql.constants import CLIENT, COMMAND, CR
 from pymysql.converters import escape_string
 
-from aurora_mysql.errors import AuroraError
+from aurora_mysql.errors import ER, AuroraError
 from aurora_mysql.util.addresses import format_endpoint
 from aurora_mysql.util.system_zone import identify_system_zone
 
@@ -27,7 +27,6 @@ SESSION_SETTINGS = (
 )
 ACCESS_DENIED = (ER.ACCESS_DENIED_ERROR, ER.SPECIFIC_ACCESS_DENIED_ERROR)
 _OVERFLOW = "a row exceeds max_allowed_packet on {}: raise that setting"
-_READ_ONLY_INSTANCE = 1836
 _LOST_CONNECTION = (CR.CR_CONN_HOST_ERROR, CR.CR_SERVER_GONE_ERROR, CR.CR_SERVER_LOST, ER.SERVER_SHUTDOWN)
 #: These are the first versions with SHOW REPLICA STATUS and with the privileges that the check asks for.
 _OLDEST_MYSQL, _OLDEST_MARIADB = "8.0.22", "10.5.9"
@@ -159,7 +158,7 @@ class Client:
             raise TransientError(f"{name}: the connection was lost") from error
         except pymysql.Error as error:
             errno, reason = error.args[0], str(error.args[-1])
-            if errno in (*_LOST_CONNECTION, _READ_ONLY_INSTANCE):
+            if errno in (*_LOST_CONNECTION, ER.READ_ONLY_MODE):
                 raise TransientError(f"{name}: {reason}") from error
             raise StatementError(self.server.label, errno, reason) from error
 

@@ -10,8 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from pymysql.constants import ER
-
+from aurora_mysql.errors import ER
 from aurora_mysql.migration.client import (
     Client,
     MigrationError,

@@ -6,8 +6,7 @@ import re
 import time
 from collections.abc import Collection, Iterable, Sequence
 
-from pymysql.constants import ER
-
+from aurora_mysql.errors import ER
 from aurora_mysql.migration.checks import list_global_privileges
 from aurora_mysql.migration.client import Client, MigrationError, StatementError, quote_name, quote_text
 from aurora_mysql.migration.following import Position, read_position

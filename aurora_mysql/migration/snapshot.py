@@ -7,8 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
-from pymysql.constants import ER
-
+from aurora_mysql.errors import ER
 from aurora_mysql.migration.client import ACCESS_DENIED, Client, MigrationError, Server, StatementError, TransientError
 from aurora_mysql.migration.following import Position, read_position
 from aurora_mysql.migration.inventory import Table, compute_digest

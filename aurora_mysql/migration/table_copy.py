@@ -11,8 +11,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from pymysql.constants import ER
-
+from aurora_mysql.errors import ER
 from aurora_mysql.migration.chunks import Chunks, choose_chunks, compute_checksums, find_differing_chunks
 from aurora_mysql.migration.client import Client, MigrationError, StatementError
 from aurora_mysql.migration.inventory import Column, Table
@@ -26,7 +25,6 @@ _BATCH_BYTES = 256 << 10
 #: From this size on, rebuilding a table with its unique keys costs less than checking them during the load.
 _LATE_UNIQUE_KEY_ROWS = 5_000_000
 _UNIQUE_KEY = re.compile(r"^  (UNIQUE KEY (`(?:[^`]|``)+`) .*?),?$", re.M)
-_NEEDED_BY_FOREIGN_KEY = 1553
 _ADVICE = "Correct it on the source or --exclude the table, and run the command again"
 
 
@@ -99,7 +97,7 @@ def _drop_unique_keys(cluster: Client, table: Table) -> None:
         try:
             cluster.run(f"ALTER TABLE {table.sql_name} DROP KEY {name}")
         except StatementError as error:
-            if error.errno not in (_NEEDED_BY_FOREIGN_KEY, ER.WRONG_AUTO_KEY):
+            if error.errno not in (ER.DROP_INDEX_FK, ER.WRONG_AUTO_KEY):
                 raise
 
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from aurora_mysql.core.types import NativeRecord, NativeState
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.waits import Wait
+from aurora_mysql.errors import ER
 from aurora_mysql.load_history.model import MAX_EXAMPLE_BYTES
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.services import InstanceServices
@@ -25,7 +26,6 @@ _NATIVE_WAITS: dict[NativeState, Wait] = {
 }
 #: A session can have these waits although Python runs no statement for it.
 _WAITS_WITHOUT_STATEMENT = (Wait.PLANNING, Wait.COMMIT)
-_SYNTAX_ERROR = 1064
 
 
 class SampledSession(NamedTuple):
@@ -84,5 +84,5 @@ def describe_unfinished(ctx: SessionContext, running: RunningStatement) -> State
     if running.shape is not None:  # it has been parsed before
         return record
     short = record.shorten(MAX_EXAMPLE_BYTES)
-    masked = short._replace(errno=_SYNTAX_ERROR).text
+    masked = short._replace(errno=ER.PARSE_ERROR).text
     return record if masked == short.text else record._replace(sql=masked, params=())

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 
 from aurora_mysql import __version__
+from aurora_mysql.errors import ER
 from aurora_mysql.query_logs.escaping import encode_entry, escape_line, escape_name, indent_lines
 from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.statistics.connection_events import CONNECT, DISCONNECT, INIT_DB, ConnectionEvent
@@ -16,7 +17,7 @@ from aurora_mysql.sql.context.variables.variable_definitions import SERVER_VERSI
 #: A statement that starts like this would pass for a header line of the slow log.
 _LIKE_HEADER = re.compile(r"#|use |SET (?:timestamp|insert_id|last_insert_id)|Tcp |Time\s|.*Version", re.IGNORECASE)
 _MAX_HEADER_CHARS = 1024
-_ACCESS_DENIED = (1044, 1045, 3118)
+_ACCESS_DENIED = (ER.DBACCESS_DENIED_ERROR, ER.ACCESS_DENIED_ERROR, ER.ACCOUNT_HAS_BEEN_LOCKED)
 
 
 def _format_banner(port: int) -> bytes:

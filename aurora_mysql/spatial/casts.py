@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import MEMBER_KINDS, Geometry, Kind, SpatialError, make_point, signed_area
 
 
@@ -11,11 +12,11 @@ def cast_geometry(geometry: Geometry, target: Kind) -> Geometry:
     """Return `geometry` as a `target`. Raises 4032 if it has no such form, and 4033 for a ring's wrong direction."""
     result = _try_cast(geometry, target)
     if result is None:
-        raise SpatialError(4032, geometry.kind.name, target.name)
+        raise SpatialError(ER.INVALID_CAST_TO_GEOMETRY, geometry.kind.name, target.name)
     if result.dimension == 2 and geometry.dimension == 1:
         for polygon in result.primitives():
             if any((signed_area(ring) > 0) != (number == 0) for number, ring in enumerate(polygon.paths())):
-                raise SpatialError(4033, geometry.kind.name, target.name)
+                raise SpatialError(ER.INVALID_CAST_POLYGON_RING_DIRECTION, geometry.kind.name, target.name)
     return result
 
 

@@ -8,6 +8,7 @@ from itertools import pairwise
 
 import numpy as np
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import Geometry, Kind, Position, SpatialError, check_size, make_polygon
 from aurora_mysql.spatial.projections import get_geod
 from aurora_mysql.spatial.reference_systems import ReferenceSystem
@@ -24,17 +25,21 @@ _PROJECTION_ROUNDS = 5
 
 
 def pole_error() -> SpatialError:
-    return SpatialError(1235, "geographic shapes that reach a pole or circle the earth")
+    return SpatialError(ER.NOT_SUPPORTED_YET, "geographic shapes that reach a pole or circle the earth")
 
 
 def check_pairs(count: int) -> None:
     if count > MAX_PAIRS:
-        raise SpatialError(1235, f"geographic distances over more than {MAX_PAIRS} pairs of points and edges")
+        raise SpatialError(
+            ER.NOT_SUPPORTED_YET, f"geographic distances over more than {MAX_PAIRS} pairs of points and edges"
+        )
 
 
 def require_degrees(system: ReferenceSystem) -> None:
     if system.half_turn != 180:
-        raise SpatialError(1235, "calculations in geographic reference systems whose unit is not the degree")
+        raise SpatialError(
+            ER.NOT_SUPPORTED_YET, "calculations in geographic reference systems whose unit is not the degree"
+        )
 
 
 def measure_distance_m(start: Position, end: Position, system: ReferenceSystem) -> float:
@@ -97,7 +102,7 @@ def interpolate(start: Position, end: Position, fraction: float, system: Referen
 def make_circle(centre: Position, radius_m: float, point_count: int, system: ReferenceSystem) -> Geometry:
     """Return the polygon of the positions at `radius_m` from `centre`, starting in the north."""
     if radius_m >= system.semi_major_m * (1 - system.flattening) * math.pi / 2:
-        raise SpatialError(1235, "buffers that cover a hemisphere")
+        raise SpatialError(ER.NOT_SUPPORTED_YET, "buffers that cover a hemisphere")
     geod = get_geod(system)
     ring = [geod.fwd(*centre, -360 * number / point_count, radius_m)[:2] for number in range(point_count)]
     return make_polygon([[*ring, ring[0]]])

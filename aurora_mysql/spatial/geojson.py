@@ -8,6 +8,7 @@ import sys
 from decimal import Decimal
 from typing import Any
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import (
     FUNCTION_NAME,
     MEMBER_KINDS,
@@ -66,7 +67,7 @@ def write_geojson(geometry: Geometry, decimals: int, *, with_box: bool, crs_name
 
 
 def _invalid() -> SpatialError:
-    return SpatialError(3072, FUNCTION_NAME)
+    return SpatialError(ER.INVALID_GEOJSON_UNSPECIFIED, FUNCTION_NAME)
 
 
 def _get_member(document: object, name: str, json_type: type, *, nullable: bool = False) -> Any:
@@ -75,9 +76,9 @@ def _get_member(document: object, name: str, json_type: type, *, nullable: bool 
     for key, value in document.items():
         if key.lower() == name:
             if not isinstance(value, json_type) and not (nullable and value is None):
-                raise SpatialError(3071, FUNCTION_NAME, name, _JSON_TYPE_NAMES[json_type])
+                raise SpatialError(ER.INVALID_GEOJSON_WRONG_TYPE, FUNCTION_NAME, name, _JSON_TYPE_NAMES[json_type])
             return value
-    raise SpatialError(3070, FUNCTION_NAME, name)
+    raise SpatialError(ER.INVALID_GEOJSON_MISSING_MEMBER, FUNCTION_NAME, name)
 
 
 def read_geojson_srid(document: object) -> int:
@@ -131,7 +132,7 @@ def _read_position(numbers: object, drops_dimensions: bool) -> Position:
     if not isinstance(numbers, list) or len(numbers) < 2:
         raise _invalid()
     if len(numbers) > 2 and not drops_dimensions:
-        raise SpatialError(3073, FUNCTION_NAME, len(numbers), 2)
+        raise SpatialError(ER.DIMENSION_UNSUPPORTED, FUNCTION_NAME, len(numbers), 2)
     if any(isinstance(number, bool) or not isinstance(number, int | float | Decimal) for number in numbers):
-        raise SpatialError(3071, FUNCTION_NAME, "array coordinate", "number")
+        raise SpatialError(ER.INVALID_GEOJSON_WRONG_TYPE, FUNCTION_NAME, "array coordinate", "number")
     return float(Decimal(numbers[0])), float(Decimal(numbers[1]))

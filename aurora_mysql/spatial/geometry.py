@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from aurora_mysql.errors import AuroraError, MySQLError, mysql_error
+from aurora_mysql.errors import ER, AuroraError, MySQLError, mysql_error
 
 #: (x, y). In a geographic system, x is always the longitude, whatever the system's axis order.
 Position = tuple[float, float]
@@ -30,13 +30,15 @@ class SpatialError(AuroraError):
 
 
 def invalid_data() -> SpatialError:
-    return SpatialError(3037, FUNCTION_NAME)
+    return SpatialError(ER.GIS_INVALID_DATA, FUNCTION_NAME)
 
 
 def check_size(points: int, parts: int = 0, depth: int = 0) -> None:
     """Raise 1235 if a geometry exceeds a limit."""
     if points > MAX_POINTS or parts > MAX_PARTS or depth > MAX_DEPTH:
-        raise SpatialError(1235, f"geometries of over {MAX_POINTS} points, {MAX_PARTS} parts or {MAX_DEPTH} levels")
+        raise SpatialError(
+            ER.NOT_SUPPORTED_YET, f"geometries of over {MAX_POINTS} points, {MAX_PARTS} parts or {MAX_DEPTH} levels"
+        )
 
 
 class Kind(enum.IntEnum):

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import accumulate, pairwise
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial import geodesy
 from aurora_mysql.spatial.geometry import Geometry, Kind, Position, SpatialError, make_point, signed_area
 from aurora_mysql.spatial.libraries import load_shapely
@@ -33,7 +34,7 @@ def measure_distance(first: Shape, second: Shape) -> float:
         return _get_metric(system)(one.parts[0], other.parts[0])
     if not system.is_geographic:
         if first.point_count * second.point_count > _MAX_PLANAR_PAIRS:
-            raise SpatialError(1235, f"distances over more than {_MAX_PLANAR_PAIRS} pairs of edges")
+            raise SpatialError(ER.NOT_SUPPORTED_YET, f"distances over more than {_MAX_PLANAR_PAIRS} pairs of edges")
         return float(call_geos(load_shapely().distance, first, second))
     if relate("intersects", first, second):
         return 0.0

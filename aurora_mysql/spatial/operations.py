@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial import geodesy
 from aurora_mysql.spatial.geometry import (
     Geometry,
@@ -161,7 +162,7 @@ def _simplify_path(path: Sequence[Position], tolerance: float) -> list[Position]
             continue
         remaining_visits -= last - first
         if remaining_visits < 0:
-            raise SpatialError(1235, "simplifying lines that need so many passes")
+            raise SpatialError(ER.NOT_SUPPORTED_YET, "simplifying lines that need so many passes")
         with np.errstate(all="ignore"):
             inner, direction = points[first + 1 : last], points[last] - points[first]
             along = ((inner - points[first]) * direction).sum(axis=1) / ((direction**2).sum() or 1)

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache
 from typing import Any
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import Geometry, Position, SpatialError, invalid_data
 from aurora_mysql.spatial.libraries import load_pyproj
 from aurora_mysql.spatial.reference_systems import ReferenceSystem
@@ -29,7 +30,7 @@ def _get_transformer(source_srid: int, target_srid: int) -> Any:
         # Without a known datum shift, PROJ's estimate could be hundreds of metres off.
         return pyproj.Transformer.from_crs(source_srid, target_srid, always_xy=True, allow_ballpark=False)
     except pyproj.exceptions.ProjError:
-        raise SpatialError(3742, target_srid) from None
+        raise SpatialError(ER.TRANSFORM_TARGET_SRS_NOT_SUPPORTED, target_srid) from None
 
 
 def _transform_positions(positions: list[Position], source_srid: int, target_srid: int) -> list[Position]:
@@ -44,7 +45,9 @@ def transform(geometry: Geometry, source: ReferenceSystem, target: ReferenceSyst
     if source == target:
         return geometry
     if not source.srid or not target.srid:
-        raise SpatialError(3742 if source.srid else 3741, 0)
+        raise SpatialError(
+            ER.TRANSFORM_TARGET_SRS_NOT_SUPPORTED if source.srid else ER.TRANSFORM_SOURCE_SRS_NOT_SUPPORTED, 0
+        )
     if geometry.is_empty:
         return geometry
     moved = iter(_PROJ_THREAD.submit(_transform_positions, geometry.positions(), source.srid, target.srid).result())

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from pathlib import Path
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, SpatialError
 
 MAX_SRID = 2**32 - 1
@@ -50,8 +50,16 @@ class ReferenceSystem:
                 if abs(value) <= limit:
                     continue
                 if is_argument:
-                    raise SpatialError(3731 + axis, FUNCTION_NAME, value, -limit, limit)
-                raise SpatialError(3616 + axis, value, FUNCTION_NAME, -limit, limit)
+                    raise SpatialError(
+                        (ER.GEOMETRY_PARAM_LONGITUDE_OUT_OF_RANGE, ER.GEOMETRY_PARAM_LATITUDE_OUT_OF_RANGE)[axis],
+                        FUNCTION_NAME,
+                        value,
+                        -limit,
+                        limit,
+                    )
+                raise SpatialError(
+                    (ER.LONGITUDE_OUT_OF_RANGE, ER.LATITUDE_OUT_OF_RANGE)[axis], value, FUNCTION_NAME, -limit, limit
+                )
 
 
 PLANE = ReferenceSystem(0)
@@ -70,7 +78,7 @@ def get_system(srid: int) -> ReferenceSystem:
     text = _read_list()
     start = text.find(f"\n{srid}\t") + 1
     if not start:
-        raise mysql_error(3548, srid)
+        raise mysql_error(ER.SRS_NOT_FOUND, srid)
     _, name, unit, *ellipsoid = text[start : text.index("\n", start)].split("\t")
     if not ellipsoid:
         return ReferenceSystem(srid, name, float(unit))
@@ -97,8 +105,8 @@ def list_length_units() -> dict[str, float]:
 def convert_length(length: float, system: ReferenceSystem, unit_name: str) -> float:
     """Convert a length that was measured in `system` to the named unit. Raises 3882, 3902."""
     if not system.unit:
-        raise SpatialError(3882, FUNCTION_NAME, unit_name)
+        raise SpatialError(ER.GEOMETRY_IN_UNKNOWN_LENGTH_UNIT, FUNCTION_NAME, unit_name)
     for name, metres in list_length_units().items():
         if name.lower() == unit_name.lower():
             return length * (1 if system.is_geographic else system.unit) / metres
-    raise SpatialError(3902, unit_name[:64])
+    raise SpatialError(ER.UNIT_NOT_FOUND, unit_name[:64])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import Box, Kind, SpatialError
 from aurora_mysql.spatial.libraries import load_shapely
 from aurora_mysql.spatial.shape import CUTS, Shape, call_geos, check_crossings, flatten
@@ -80,7 +81,7 @@ def _find_boxes(first: Shape, second: Shape) -> tuple[Box, Box]:
     for one, other in candidates:
         if one and other and all(map(math.isclose, (_width(one), _width(other)), narrowest)):
             return one, other
-    raise SpatialError(1235, "geographic bounding boxes that together circle the earth")
+    raise SpatialError(ER.NOT_SUPPORTED_YET, "geographic bounding boxes that together circle the earth")
 
 
 def _width(box: Box | None) -> float:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial import geodesy
 from aurora_mysql.spatial.geometry import EMPTY, Box, Geometry, Kind, SpatialError, check_size, invalid_data
 from aurora_mysql.spatial.libraries import load_shapely
@@ -117,7 +118,9 @@ def check_crossings(*shapes: Shape) -> None:
     for start in range(0, len(edges), step):
         remaining -= tree.query(edges[start : start + step]).shape[1]
         if remaining < 0:
-            raise SpatialError(1235, f"geometries with over {_MAX_EDGE_PAIRS} pairs of edges that may cross")
+            raise SpatialError(
+                ER.NOT_SUPPORTED_YET, f"geometries with over {_MAX_EDGE_PAIRS} pairs of edges that may cross"
+            )
 
 
 def from_geos(result: BaseGeometry) -> Geometry:

@@ -8,13 +8,10 @@ from typing import Any
 
 import pymysql
 
+from aurora_mysql.errors import ER
 from aurora_mysql.testing.endpoint import Endpoint
 
 _SYSTEM_DATABASES = frozenset({"information_schema", "mysql", "performance_schema", "sys"})
-_UNKNOWN_CONNECTION_ID = 1094
-_READ_ONLY_VARIABLE = 1238
-_READ_ONLY_INSTANCE = 1836
-_UNKNOWN_USER = 1396
 _CONNECTION_LOST = 2013
 #: A new session inherits global values, which a test may have set to anything. Without foreign key checks, databases
 #: that refer to each other can be dropped in any order.
@@ -71,7 +68,7 @@ class AdminSession:
         return None
 
     def has_account(self, account: Account) -> bool:
-        with _ignore_error(_UNKNOWN_USER):
+        with _ignore_error(ER.CANNOT_USER):
             return bool(self.query("SHOW CREATE USER %s@%s", *account))
         return False
 
@@ -84,7 +81,7 @@ class AdminSession:
         own_id = self.query("SELECT CONNECTION_ID()")[0][0]
         for connection_id, *_ in self.query("SHOW PROCESSLIST"):
             if connection_id != own_id:
-                with _ignore_error(_UNKNOWN_CONNECTION_ID):  # the client has just disconnected
+                with _ignore_error(ER.NO_SUCH_THREAD):  # the client has just disconnected
                     self.query(f"KILL {connection_id:d}")
 
     def read_variables(self) -> dict[str, str]:
@@ -96,7 +93,7 @@ class AdminSession:
         for name, value in self.read_variables().items():
             if value != initial[name]:
                 # Some variables differ between instances, such as `port`, and `read_only` on a reader.
-                with _ignore_error(_READ_ONLY_VARIABLE), _ignore_error(_READ_ONLY_INSTANCE):
+                with _ignore_error(ER.INCORRECT_GLOBAL_LOCAL_VAR), _ignore_error(ER.READ_ONLY_MODE):
                     self.query(f"SET GLOBAL {name} = DEFAULT")
                     restored.append(name)
         # DEFAULT is the built-in default, which the configuration file may have overridden.
@@ -127,7 +124,7 @@ class AdminSession:
 
     def describe_user(self, user: str) -> list[tuple[object, ...]]:
         """Return the user's definition and grants, or an empty list if there is no such user."""
-        with _ignore_error(_UNKNOWN_USER):
+        with _ignore_error(ER.CANNOT_USER):
             return self.query("SHOW CREATE USER %s", user) + self.query("SHOW GRANTS FOR %s", user)
         return []
 

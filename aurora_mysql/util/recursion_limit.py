@@ -9,7 +9,7 @@ from __future__ import annotations
 import resource
 import sys
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 
 #: Only the pages that are used take memory.
 STACK_BYTES = 64 << 20
@@ -33,7 +33,7 @@ def raise_recursion_limit() -> None:
 def stack_overrun_error() -> MySQLError:
     """Return error 1436 for a statement that is nested too deeply."""
     stack_bytes = _stack_bytes()
-    return mysql_error(1436, stack_bytes - _CALL_BYTES, stack_bytes, 2 * _CALL_BYTES)
+    return mysql_error(ER.STACK_OVERRUN_NEED_MORE, stack_bytes - _CALL_BYTES, stack_bytes, 2 * _CALL_BYTES)
 
 
 def _stack_bytes() -> int:

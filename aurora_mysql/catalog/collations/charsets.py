@@ -8,7 +8,7 @@ from aurora_mysql.catalog.collations.latin1 import LATIN1
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_CHARSETS, LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.legacy.table_codec import CODEC_PREFIX
 from aurora_mysql.catalog.collations.unicode.names import list_collations
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ def get_charset(name: str) -> Charset:
     lower = name.lower()
     charset = CHARSETS.get("utf8mb3" if lower == "utf8" else lower)
     if charset is None:
-        raise mysql_error(1115, name)
+        raise mysql_error(ER.UNKNOWN_CHARACTER_SET, name)
     return charset
 
 
@@ -124,7 +124,7 @@ def get_collation(name: str) -> Collation:
         lower = "utf8mb3_" + lower[5:]
     collation = COLLATIONS.get(lower)
     if collation is None:
-        raise mysql_error(1273, name)
+        raise mysql_error(ER.UNKNOWN_COLLATION, name)
     return collation
 
 
@@ -142,5 +142,5 @@ def resolve(charset: str | None, collation: str | None, default: tuple[str, str]
         return charset_info.name, charset_info.default_collation
     collation_info = get_collation(collation)
     if charset is not None and get_charset(charset).name != collation_info.charset:
-        raise mysql_error(1253, collation_info.name, get_charset(charset).name)
+        raise mysql_error(ER.COLLATION_CHARSET_MISMATCH, collation_info.name, get_charset(charset).name)
     return collation_info.charset, collation_info.name

@@ -9,7 +9,7 @@ from decimal import Decimal
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.catalog.values.value_types import StorageValue
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 
 #: (level, errno, message)
 Warn = Callable[[str, int, str], None]
@@ -49,25 +49,27 @@ class ConversionReporter:
         warn("Warning", error.errno, error.message)
 
     def out_of_range(self, row: int, warn: Warn) -> None:
-        self.report(mysql_error(1264, self.column, row), warn)
+        self.report(mysql_error(ER.WARN_DATA_OUT_OF_RANGE, self.column, row), warn)
 
     def truncated(self, row: int, warn: Warn) -> None:
-        self.report(mysql_error(1265, self.column, row), warn)
+        self.report(mysql_error(ER.WARN_DATA_TRUNCATED, self.column, row), warn)
 
     def note(self, row: int, warn: Warn) -> None:
-        warn("Note", 1265, f"Data truncated for column '{self.column}' at row {row}")
+        warn("Note", ER.WARN_DATA_TRUNCATED, f"Data truncated for column '{self.column}' at row {row}")
 
     def too_long(self, row: int, warn: Warn) -> None:
         if self.strict:
-            raise mysql_error(1406, self.column, row)
+            raise mysql_error(ER.DATA_TOO_LONG, self.column, row)
         self.truncated(row, warn)
 
     def incorrect(self, kind: str, value: object, row: int, warn: Warn) -> None:
-        self.report(mysql_error(1366, kind, format_for_error(value), self.column, row), warn)
+        self.report(
+            mysql_error(ER.TRUNCATED_WRONG_VALUE_FOR_FIELD, kind, format_for_error(value), self.column, row), warn
+        )
 
     def incorrect_temporal(self, kind: str, value: object, row: int) -> MySQLError:
         text = f"Incorrect {kind} value: '{format_for_error(value)}' for column '{self.column}' at row {row}"
-        return MySQLError(1292, "22007", text)
+        return MySQLError(ER.TRUNCATED_WRONG_VALUE, "22007", text)
 
 
 #: An integer beyond the range of every integer column.

@@ -53,7 +53,7 @@ from aurora_mysql.catalog.values.temporal_parser import (
 from aurora_mysql.catalog.values.text_format import format_double, render_key, to_text
 from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 
 __all__ = [
     "INTEGER_RANGES", "MAX_FLOAT", "TEXT_BYTES", "Converter", "Warn", "converter", "format_double", "render_key",
@@ -271,7 +271,7 @@ def float_converter(
             except OverflowError:
                 value = math.inf if number > 0 else -math.inf
         elif math.isinf(value):  # DuckDB computes on after an overflow
-            raise mysql_error(1690, "DOUBLE", "expression")
+            raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", "expression")
         if math.isnan(value):
             value = 0.0
         if unsigned and value < 0:

@@ -7,9 +7,7 @@ import string
 
 from aurora_mysql.catalog.values.conversion_errors import Warn, format_for_error
 from aurora_mysql.catalog.values.temporal_parser import is_dated_time
-from aurora_mysql.errors import mysql_error
-
-WRONG_DELIMITER, SUPERFLUOUS_DELIMITER = 4095, 4096
+from aurora_mysql.errors import ER, mysql_error
 
 #: A delimiter's position in the string, and the standard one that should replace it, or '' if it is superfluous.
 _Finding = tuple[int, str]
@@ -37,9 +35,9 @@ def warn_about_delimiters(text: str, row: int, warn: Warn, *, is_time: bool = Fa
     position, standard = finding
     details = _ESCAPES.get(text[position], text[position]), position, format_for_error(text), row
     if standard:
-        error = mysql_error(WRONG_DELIMITER, *details, standard)
+        error = mysql_error(ER.WARN_DEPRECATED_DATETIME_DELIMITER, *details, standard)
     else:
-        error = mysql_error(SUPERFLUOUS_DELIMITER, *details)
+        error = mysql_error(ER.WARN_DEPRECATED_SUPERFLUOUS_DELIMITER, *details)
     warn("Warning", error.errno, error.message)
 
 

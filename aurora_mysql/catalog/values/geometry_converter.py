@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import Converter, Warn
 from aurora_mysql.catalog.values.value_types import StorageValue
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.spatial.geometry import Kind, SpatialError
 from aurora_mysql.spatial.wkb import check_stored, read_srid
 
@@ -23,16 +23,20 @@ def geometry_converter(column: Column, strict: bool) -> Converter:
         if isinstance(value, str):
             value = value.encode("utf-8", "surrogateescape")
         if not isinstance(value, bytes | bytearray):
-            raise mysql_error(1416)
+            raise mysql_error(ER.CANT_CREATE_GEOMETRY_OBJECT)
         stored = bytes(value)
         try:
             kind = check_stored(stored)
         except SpatialError as error:
-            raise (mysql_error(1416) if error.args[0] == 3037 else error.to_mysql_error("")) from None
+            raise (
+                mysql_error(ER.CANT_CREATE_GEOMETRY_OBJECT)
+                if error.args[0] == ER.GIS_INVALID_DATA
+                else error.to_mysql_error("")
+            ) from None
         if not declared_kind.includes(kind):
-            raise mysql_error(1416)
+            raise mysql_error(ER.CANT_CREATE_GEOMETRY_OBJECT)
         if srid is not None and read_srid(stored) != srid:
-            raise mysql_error(3643, column.name, read_srid(stored), srid)
+            raise mysql_error(ER.WRONG_SRID_FOR_COLUMN, column.name, read_srid(stored), srid)
         return stored
 
     return convert

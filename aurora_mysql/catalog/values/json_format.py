@@ -12,7 +12,7 @@ from aurora_mysql.catalog.values.json_incremental import load_json
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag, TaggedString, parse_tagged, strip_tags
 from aurora_mysql.catalog.values.text_format import format_double, to_text
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 _ESCAPED = re.compile(r'["\\\x00-\x1f]')
 _CHUNK_CHARS = 1_000_000
@@ -84,7 +84,7 @@ def parse_json(text: str) -> JsonNode:
     try:
         value = load_json(text, _DECODER)
         if text.count("[") + text.count("{") > MAX_JSON_DEPTH and _is_too_deep(value):
-            raise mysql_error(3157)
+            raise mysql_error(ER.JSON_DOCUMENT_TOO_DEEP)
         if (surrogate := _SURROGATE.search(text)) is not None:
             json.dumps(value, ensure_ascii=False).encode()
         return parse_tagged(text) if TAG_UNIT in text else value
@@ -92,10 +92,10 @@ def parse_json(text: str) -> JsonNode:
         assert surrogate is not None, "only an escape can produce a lone surrogate"
         raise JsonError("The surrogate pair in string is invalid.", surrogate.start()) from error
     except RecursionError:
-        raise mysql_error(3157) from None
+        raise mysql_error(ER.JSON_DOCUMENT_TOO_DEEP) from None
     except json.JSONDecodeError as error:
         if _is_prefix_too_deep(text, error.pos):
-            raise mysql_error(3157) from None
+            raise mysql_error(ER.JSON_DOCUMENT_TOO_DEEP) from None
         reason = _MESSAGES.get(error.msg)
         if reason is None:
             inside = text.rfind("{", 0, error.pos) > text.rfind("[", 0, error.pos)
@@ -147,7 +147,7 @@ def dump_for_storage(value: JsonNode) -> str:
     """Print a document for a JSON column. Raises 3151 if a key is too long to be stored, and as `dump_json` does."""
     document = dump_json(value)
     if len(document) > _MAX_KEY_BYTES // 4 and _has_long_key(value):
-        raise mysql_error(3151)
+        raise mysql_error(ER.JSON_KEY_TOO_BIG)
     return document
 
 

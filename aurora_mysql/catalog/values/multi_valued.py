@@ -17,7 +17,7 @@ from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.core.programs.opcodes import ElementType
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 
 #: The column type that converts the elements of each type of CAST.
 ELEMENT_TYPES = {
@@ -31,7 +31,10 @@ ELEMENT_TYPES = {
     "time": ColumnType("time"),
 }
 #: The errors of a functional index for those of a column: out of range, and too long.
-_INDEX_ERRORS = {1264: 3752, 1406: 3907}
+_INDEX_ERRORS = {
+    ER.WARN_DATA_OUT_OF_RANGE: ER.WARN_DATA_OUT_OF_RANGE_FUNCTIONAL_INDEX,
+    ER.DATA_TOO_LONG: ER.FUNCTIONAL_INDEX_DATA_IS_TOO_LONG,
+}
 
 
 def is_multi_valued(column_type: ColumnType) -> bool:
@@ -84,20 +87,30 @@ def _make_element_converter(column: Column, convert_element: Converter) -> Calla
 
     def to_element(item: JsonNode, row: int, warn: Warn) -> int | str:
         if isinstance(item, dict | list):
-            raise mysql_error(3908, index)
+            raise mysql_error(ER.WRONG_MVI_VALUE, index)
         if item is None:
-            raise mysql_error(3903, index)
+            raise mysql_error(ER.INVALID_JSON_VALUE_FOR_FUNC_INDEX, index)
         if kind in ("signed", "unsigned", "decimal"):
             value: Decimal | str = _to_number(item, index)
         else:
             value = str(item) if isinstance(item, str) else strip_tags(dump_json(item))
         try:
             stored = convert_element(
-                value, row, lambda level, *_: warn(level, 3751, mysql_error(3751, index, row).message)
+                value,
+                row,
+                lambda level, *_: warn(
+                    level,
+                    ER.WARN_DATA_TRUNCATED_FUNCTIONAL_INDEX,
+                    mysql_error(ER.WARN_DATA_TRUNCATED_FUNCTIONAL_INDEX, index, row).message,
+                ),
             )
         except MySQLError as error:
-            errno = _INDEX_ERRORS.get(error.errno, 3751)
-            raise (mysql_error(errno, index) if errno == 3907 else mysql_error(errno, index, row)) from None
+            errno = _INDEX_ERRORS.get(error.errno, ER.WARN_DATA_TRUNCATED_FUNCTIONAL_INDEX)
+            raise (
+                mysql_error(errno, index)
+                if errno == ER.FUNCTIONAL_INDEX_DATA_IS_TOO_LONG
+                else mysql_error(errno, index, row)
+            ) from None
         return stored if isinstance(stored, int) else to_text(stored)
 
     return to_element
@@ -116,7 +129,9 @@ def multi_valued_converter(column: Column, convert_element: Converter) -> Conver
         try:
             document = parse_json(to_text(value))
         except JsonError as error:
-            raise mysql_error(3141, 1, "cast_as_array", error.reason, error.position, "") from None
+            raise mysql_error(
+                ER.INVALID_JSON_TEXT_IN_PARAM, 1, "cast_as_array", error.reason, error.position, ""
+            ) from None
         if isinstance(document, dict):
             raise unsupported("CAST-ing JSON OBJECT type to array")
         items = document if isinstance(document, list) else [document]
@@ -129,9 +144,9 @@ def _to_number(item: JsonNode, index: str) -> Decimal:
     try:
         number = Decimal(int(item) if isinstance(item, bool) else str(item))
     except InvalidOperation:
-        raise mysql_error(3903, index) from None
+        raise mysql_error(ER.INVALID_JSON_VALUE_FOR_FUNC_INDEX, index) from None
     if not number.is_finite():
-        raise mysql_error(3903, index)
+        raise mysql_error(ER.INVALID_JSON_VALUE_FOR_FUNC_INDEX, index)
     if isinstance(item, float) and abs(item) >= 2**64:
-        raise mysql_error(3904, index)
+        raise mysql_error(ER.JSON_VALUE_OUT_OF_RANGE_FOR_FUNC_INDEX, index)
     return number

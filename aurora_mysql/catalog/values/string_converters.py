@@ -13,7 +13,7 @@ from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Co
 from aurora_mysql.catalog.values.json_format import JsonError, ParsedJson, dump_for_storage, dump_json, parse_json
 from aurora_mysql.catalog.values.text_format import format_fitted, to_text
 from aurora_mysql.catalog.values.value_types import StorageValue
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 
 #: Maximum size in bytes of the types that have no declared length.
 TEXT_BYTES = {
@@ -65,7 +65,7 @@ def to_column_string(value: object, codec: str, reporter: ConversionReporter, ro
 
 def _incorrect_string_error(rest: bytes, column: str, row: int) -> MySQLError:
     excerpt = "".join(f"\\x{b:02X}" if b >= 128 else chr(b) for b in rest[:6]) + ("..." if len(rest) > 6 else "")
-    return mysql_error(1366, "string", excerpt, column, row)
+    return mysql_error(ER.TRUNCATED_WRONG_VALUE_FOR_FIELD, "string", excerpt, column, row)
 
 
 def _fit_double(value: float, chars: int, reporter: ConversionReporter, row: int, warn: Warn) -> str:
@@ -266,6 +266,6 @@ def json_converter(column: Column, table: str, *, limits_keys: bool = True) -> C
                 return value.result()
             return dump_json(to_text(value))
         except JsonError as error:
-            raise mysql_error(3140, error.reason, error.position, qualified_name) from None
+            raise mysql_error(ER.INVALID_JSON_TEXT, error.reason, error.position, qualified_name) from None
 
     return convert

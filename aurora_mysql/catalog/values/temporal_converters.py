@@ -35,6 +35,7 @@ from aurora_mysql.catalog.values.temporal_parser import (
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, REAL_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, ZeroDate
+from aurora_mysql.errors import ER
 
 _MIN_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1)
 #: The smallest numbers that are beyond TIME's range as hhmmss, and that may be a datetime as YYMMDDhhmmss.
@@ -131,7 +132,11 @@ def _make_datetime_converter(
                 return parsed
             parsed = parsed.replace(tzinfo=zone) if dates.is_logged else attach_zone(parsed, zone)
             if parsed.tzinfo is not zone:  # the clocks skipped this time
-                warn("Warning", 1299, f"Invalid TIMESTAMP value in column '{column.name}' at row {row}")
+                warn(
+                    "Warning",
+                    ER.WARN_INVALID_TIMESTAMP,
+                    f"Invalid TIMESTAMP value in column '{column.name}' at row {row}",
+                )
         return parsed.astimezone(dt.UTC).replace(tzinfo=None)
 
     def convert(value: object, row: int, warn: Warn) -> StorageValue:

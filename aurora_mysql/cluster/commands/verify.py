@@ -14,7 +14,6 @@ from contextlib import ExitStack
 from typing import Any, TypeAlias
 
 import pymysql
-from pymysql.constants import ER
 
 from aurora_mysql.cluster.fleet.remote_writer import fetch_durable_lsn, find_remote_writer
 from aurora_mysql.cluster.process.instance_report import InstanceReport
@@ -24,6 +23,7 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.ddl.printer import backtick
 
 #: Limits the wait for the table lock, and then the wait for readers to apply the last commit.

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.accounts import User
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.errors import AuroraError, MySQLError, mysql_error
+from aurora_mysql.errors import ER, AuroraError, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 
 log = logging.getLogger(__name__)
@@ -62,7 +62,9 @@ class BacktrackRunner:
             session,
             data_dir=root,
             kept_user=kept_user,
-            close_sessions=lambda: instance.server.close_sessions(lambda c: c is not session, mysql_error(1053)),
+            close_sessions=lambda: instance.server.close_sessions(
+                lambda c: c is not session, mysql_error(ER.SERVER_SHUTDOWN)
+            ),
         )
         self._state = backtrack.state
         if request_id:
@@ -101,7 +103,7 @@ class BacktrackRunner:
         except MySQLError:
             raise
         except AuroraError as error:
-            raise MySQLError(1105, "HY000", str(error)) from None
+            raise MySQLError(ER.UNKNOWN_ERROR, "HY000", str(error)) from None
 
 
 def _consume_exception(task: asyncio.Task[BacktrackState]) -> None:

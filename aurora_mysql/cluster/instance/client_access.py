@@ -10,7 +10,7 @@ from aurora_mysql.cluster.instance.custom_endpoints import CustomListeners
 from aurora_mysql.cluster.instance.endpoints import EndpointListeners
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from replicas.catch_up import wait_until_caught_up
 
 log = logging.getLogger(__name__)
@@ -122,7 +122,7 @@ class ClientAccess:
         if self._own_host not in (None, instance.spec.host):
             await instance.server.remove_listener(str(self._own_host), instance.spec.port)
             self._own_host = None
-        instance.server.close_sessions(None, mysql_error(1053))
+        instance.server.close_sessions(None, mysql_error(ER.SERVER_SHUTDOWN))
 
     async def _update_custom_endpoints(self) -> None:
         await self.custom_endpoints.update(self.postgresql)

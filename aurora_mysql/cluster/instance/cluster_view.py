@@ -16,7 +16,7 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.process.status_document import CopyDocument, VolumeDocument
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.cluster_view import RegionalStatus, ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
@@ -128,12 +128,12 @@ class InstanceView:
     def simulate_reader_fault(self, percent: float, seconds: float, reader: str | None) -> None:
         instance = self._instance
         if self._role.stream is None:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         readers = {
             instance.instance_names.get(member, member): member for member in instance.members if member != self._id
         }
         if reader is not None and reader not in readers:
-            raise mysql_error(1210, "SIMULATE")
+            raise mysql_error(ER.WRONG_ARGUMENTS, "SIMULATE")
         log.warning("simulating a failure of %d%% of the redo sent to %s for %d s", percent, reader or "all", seconds)
         self._role.stream.faults.add(None if reader is None else readers[reader], percent, seconds)
 
@@ -147,11 +147,11 @@ class InstanceView:
         node: int | None,
     ) -> None:
         if self._role.volume is None:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         copies = self._role.volume.status().copies
         zones = sorted({copy.az for copy in copies})
         if (disk is not None and disk >= len(copies)) or (node is not None and node >= len(zones)):
-            raise mysql_error(1210, "SIMULATE")
+            raise mysql_error(ER.WRONG_ARGUMENTS, "SIMULATE")
         chosen = [
             copy
             for number, copy in enumerate(copies)

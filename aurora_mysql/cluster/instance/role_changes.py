@@ -14,7 +14,7 @@ from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
 from aurora_mysql.cluster.process.instance_rpc import DemotionResult
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.errors import AuroraError, FencedError, mysql_error
+from aurora_mysql.errors import ER, AuroraError, FencedError, mysql_error
 from aurora_mysql.sql.executor.event_scheduler import EventScheduler
 
 log = logging.getLogger(__name__)
@@ -87,7 +87,7 @@ class RoleChanges:
         epoch = self.require_term().volume.epoch
         self._instance.phase = "stopping"
         await self._instance.server.drain(min(self._instance.config.drain_timeout_s, 2.0))
-        self._instance.server.close_sessions(None, mysql_error(1053))
+        self._instance.server.close_sessions(None, mysql_error(ER.SERVER_SHUTDOWN))
         await self.release_writer_role()
         self._stopping.set()
         return {"epoch": epoch, "lsn": self._instance.engine.visible_lsn}

@@ -14,7 +14,7 @@ from typing import Any, Generic, TypeVar
 
 import duckdb
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 _T = TypeVar("_T")
 
@@ -112,7 +112,7 @@ class InterruptibleCall(Generic[_T]):
                     self._done.exception()
             raise
         if self.is_abandoned:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         return self._done.result()
 
     async def _wait(self) -> None:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 #: Default duration after which a call counts as long.
 LONG_QUERY_S = 0.05
@@ -81,7 +81,7 @@ class AdmissionControl:
 
         def killed() -> None:
             if not waiter.done():
-                waiter.set_exception(mysql_error(1317))
+                waiter.set_exception(mysql_error(ER.QUERY_INTERRUPTED))
 
         lane.waiting.append(waiter)
         ctx.on_kill.append(killed)

@@ -6,7 +6,7 @@ As in MySQL, schema changes and LOCK TABLES ... WRITE block it until they end.
 from __future__ import annotations
 
 from aurora_mysql.engine.locks.manager import LockingSession, LockManager, LockOwner
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 _RESOURCE = ("global",)
 
@@ -44,7 +44,7 @@ class GlobalReadLock:
             MySQLError: see :meth:`wait_until_unlocked`.
         """
         if self.is_held_by(owner.session):
-            raise mysql_error(1223)
+            raise mysql_error(ER.CANT_UPDATE_WITH_READLOCK)
         await self._locks.acquire(owner, _RESOURCE, "IX", timeout_s)
 
     def release_write_intent(self, owner: LockOwner) -> None:

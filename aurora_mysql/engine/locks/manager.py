@@ -25,7 +25,7 @@ from weakref import WeakValueDictionary
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, LockStatistics
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 log = logging.getLogger(__name__)
 
@@ -113,7 +113,13 @@ class LockManager:
         return self.native.try_acquire_all(owner.ids, resources, mode)
 
     async def acquire(
-        self, owner: LockOwner, resource: Resource, mode: LockMode, timeout_s: float, *, deadlock_errno: int = 1213
+        self,
+        owner: LockOwner,
+        resource: Resource,
+        mode: LockMode,
+        timeout_s: float,
+        *,
+        deadlock_errno: int = ER.LOCK_DEADLOCK,
     ) -> bool:
         """Take a lock, and return True if that needed a wait.
 
@@ -158,7 +164,7 @@ class LockManager:
             if (resume := self.on_woken.get(owner_id)) is not None:
                 resume()
 
-    async def wait(self, owner: LockOwner, timeout_s: float, deadlock_errno: int = 1213) -> None:
+    async def wait(self, owner: LockOwner, timeout_s: float, deadlock_errno: int = ER.LOCK_DEADLOCK) -> None:
         """Wait in the queue that `owner` has joined. Raises the errors of :meth:`acquire`."""
         session, loop, began_s = owner.session, asyncio.get_running_loop(), time.perf_counter()
         ended: asyncio.Future[None] = loop.create_future()
@@ -186,4 +192,4 @@ class LockManager:
             self.report_deadlock()
             raise mysql_error(deadlock_errno)
         if is_abandoned or outcome == "timeout":
-            raise mysql_error(1317 if is_abandoned else 1205)
+            raise mysql_error(ER.QUERY_INTERRUPTED if is_abandoned else ER.LOCK_WAIT_TIMEOUT)

@@ -12,7 +12,7 @@ from aurora_mysql.encryption.spill_file import ReadBlock, SpillFile
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.own_rows import OwnRows, reporting_spill_errors
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 #: Each relation of an overlay keeps this much in memory.
 MEMORY_BYTES = 16 << 20
@@ -58,7 +58,7 @@ def build_large_overlay(
     with reporting_spill_errors():
         for part in (part for own in writers for part in own.read_rows()):
             if ctx.kill_query:
-                raise mysql_error(1317)
+                raise mysql_error(ER.QUERY_INTERRUPTED)
             rows, deleted = map(layout.rows, part)
             overlay.rows.add(rows)
             for changed in (rows, deleted):

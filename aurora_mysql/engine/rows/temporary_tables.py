@@ -19,7 +19,7 @@ from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.engine.time_slice import run_to_end
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.redo.spilled_changes import load_change
 
@@ -166,7 +166,7 @@ class TemporaryTables:
         if total > SESSION_LIMIT_BYTES:
             fullest = max(added_bytes, key=lambda table_id: added_bytes[table_id])
             rows = self._rows.get(fullest)
-            raise mysql_error(1114, "" if rows is None else rows.table.name)
+            raise mysql_error(ER.RECORD_FILE_FULL, "" if rows is None else rows.table.name)
 
     async def apply(self, changes: Iterable[TableChange]) -> None:
         """Apply a committed transaction's changes, skipping tables that were dropped since."""

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 
 _T = TypeVar("_T")
 
@@ -42,7 +42,7 @@ async def with_cursor(
         except duckdb.OutOfMemoryException:
             await tx.engine.apply_queue.free_memory().wait()
             if memory.index_bytes <= index_bytes:
-                raise mysql_error(1041) from None
+                raise mysql_error(ER.OUT_OF_RESOURCES) from None
             index_bytes = memory.index_bytes
 
 
@@ -65,7 +65,7 @@ async def call_duckdb(
     """
     ctx, engine = tx.ctx, tx.engine
     if ctx.kill_query:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
     ctx.used_duckdb = True
     with Waiting(ctx, Wait.DUCKDB):
         turn = await engine.admission.enter(ctx, expects_long=tx.expects_long)
@@ -80,14 +80,14 @@ async def call_duckdb(
         if snapshot is not None and cursor is snapshot.cursor:
             snapshot.broken = True  # also by the interrupt that follows a cancellation
             if isinstance(error, duckdb.CatalogException | duckdb.BinderException) and _LATER.search(str(error)):
-                raise mysql_error(1412) from None
+                raise mysql_error(ER.TABLE_DEF_CHANGED) from None
         elif isinstance(error, duckdb.CatalogException) and not engine.is_writer:
             # No metadata lock holds up a schema change on a reader.
             await engine.ingested_schema.wait_for_catalog(engine.visible_lsn)
             if not engine.catalog.tables_by_id.keys() >= set(tx.handle.list_tables()):
                 raise StalePlanError("a table was dropped or altered") from None
         if isinstance(error, duckdb.InterruptException):
-            raise mysql_error(1317) from None
+            raise mysql_error(ER.QUERY_INTERRUPTED) from None
         if isinstance(error, duckdb.OutOfMemoryException):
             engine.apply_queue.free_memory()
         raise

@@ -9,7 +9,7 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import count_locks
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 
 #: A transaction with more locks takes whole tables instead, if they are free. A lock takes 100 to 200 bytes.
 ESCALATION_LOCKS = 200_000
@@ -45,7 +45,10 @@ async def escalate_locks(tx: Transaction, *tables: Table) -> None:
                 await locks.acquire(waiter, resource, mode, _ESCALATION_WAIT_S)
                 locks.try_acquire(tx.owner, resource, mode)
             except MySQLError as error:
-                if error.errno not in (1205, 1213):  # After these, the transaction goes on with row locks.
+                if error.errno not in (
+                    ER.LOCK_WAIT_TIMEOUT,
+                    ER.LOCK_DEADLOCK,
+                ):  # After these, the transaction goes on with row locks.
                     raise
             finally:
                 locks.release_all(waiter)

@@ -14,7 +14,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.row_reads import read_latest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 
 #: The number of locks that are taken before other sessions get the event loop.
@@ -27,12 +27,12 @@ def check_writer(tx: Transaction, table: Table, mode: LockMode) -> None:
     if table.temporary:
         return
     if not engine.is_writer:
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     if mode in WRITE_MODES:
         if tx.read_only:
-            raise mysql_error(1792)
+            raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
         if tx.ctx.table_locks.get((table.database, table.name)) == "READ":
-            raise mysql_error(1099, table.name)
+            raise mysql_error(ER.TABLE_NOT_LOCKED_FOR_WRITE, table.name)
         if engine.write_guard is not None and table.database != INTERNAL_DATABASE:
             engine.write_guard(tx.ctx)
 
@@ -43,7 +43,7 @@ async def acquire_lock(tx: Transaction, resource: Resource, mode: LockMode, *, n
     if locks.try_acquire(tx.owner, resource, mode):
         return
     if nowait:
-        raise mysql_error(3572)
+        raise mysql_error(ER.LOCK_NOWAIT)
     await locks.acquire(tx.owner, resource, mode, tx.engine.get_lock_timeout_s(tx.ctx))
 
 
@@ -114,7 +114,7 @@ async def _lock_key(
         if not has_whole_table(tx, table, mode):
             await acquire_lock(tx, ("r", table.id, normal), mode, nowait=nowait or skip_locked)
     except MySQLError as error:
-        if skip_locked and error.errno == 3572:
+        if skip_locked and error.errno == ER.LOCK_NOWAIT:
             return None
         raise
     return normal

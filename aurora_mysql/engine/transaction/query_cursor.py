@@ -38,7 +38,7 @@ from aurora_mysql.engine.transaction.read_view import open_view_snapshot, sees_n
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.threads import create_on_thread
 
@@ -66,7 +66,7 @@ async def open_cursor(
     async with state as cursor:
         for table in tables:
             if table.id in engine.crashed:  # the applier has marked it since the transaction first used it
-                raise mysql_error(1194, table.name)
+                raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
         engine.column_store.scans.add_query(
             [engine.table_sizes.get_last_estimate(table) for table in tables if table.id not in lookups]
         )

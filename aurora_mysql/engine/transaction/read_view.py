@@ -18,7 +18,7 @@ from aurora_mysql.engine.columnstore.snapshot import (
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 
 def hold_view(tx: Transaction) -> None:
@@ -62,7 +62,7 @@ async def take_view(tx: Transaction) -> int:
         with Waiting(tx.ctx, Wait.DUCKDB):
             await engine.apply_queue.wait(engine.row_store.bulk_lsn, ())
     if not tx.active:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
     return _open_view(tx)
 
 
@@ -111,7 +111,7 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table], looked_up
             await engine.apply_queue.wait(engine.applied_lsn, [table for table in tables if table.id not in looked_up])
     snapshot = await engine.read_views.open(tx.id, lsn)
     if snapshot is None:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
     # If DuckDB is ahead of the view, a table may have changed under its earlier id. It is then copied from the reserve,
     # which needs a DuckDB transaction that knows its definition.
     if snapshot.broken or (snapshot.newer_tables and any(_lacks_definition(tx, snapshot, one) for one in tables)):
@@ -142,13 +142,13 @@ async def _require_definition(tx: Transaction, snapshot: Snapshot, table: Table)
     if not _lacks_definition(tx, snapshot, table):
         return
     if (old := snapshot.find_earlier_definition(table)) is None:
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
     added: dict[str, AddedValue] = {}
     if not set(table.stored_columns) <= set(old.stored_columns):
         try:
             added = await with_cursor(tx, lambda cursor: read_added_values(cursor, table, old))
         except duckdb.CatalogException:  # the table has been dropped meanwhile
-            raise mysql_error(1412) from None
+            raise mysql_error(ER.TABLE_DEF_CHANGED) from None
     loop = asyncio.get_running_loop()
     following = loop.run_in_executor(tx.engine.executor, snapshot.follow_alter, table, old, added)
     tx.engine.abandoned_queries.add(snapshot.cursor, following)  # in case this task is cancelled
@@ -160,7 +160,7 @@ async def _restore(tx: Transaction, snapshot: Snapshot, table: Table) -> None:
     views = tx.engine.read_views
     reserve = views.get_reserve(tx.id)
     if reserve is None or table.id in reserve.newer_tables:
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
     await _require_definition(tx, reserve, table)
     try:
         await call_duckdb(tx, snapshot.cursor, lambda _: restore_table(snapshot, reserve, table))

@@ -16,7 +16,7 @@ from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import run_to_end
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 
@@ -105,19 +105,19 @@ class Transaction:
         engine, ctx = self.engine, self.ctx
         if table.temporary:
             if self.refuses_temporary_tables:
-                raise mysql_error(4091)
+                raise mysql_error(ER.XA_TEMP_TABLE)
             ctx.temporary.require_rows(table)
             return
         if self.handle.uses_table(table.id):
             return
         # MySQL locks the tables of a locked table's triggers in advance. Here they are locked when they are used.
         if ctx.table_locks and not ctx.busy_tables and (table.database, table.name) not in ctx.table_locks:
-            raise mysql_error(1100, table.name)
+            raise mysql_error(ER.TABLE_NOT_LOCKED, table.name)
         if engine.is_writer and not engine.locks.try_acquire(self.owner, ("m", table.id), "S"):
             await engine.locks.acquire(self.owner, ("m", table.id), "S", engine.get_metadata_timeout_s(ctx))
         if not engine.is_current(table):
             if table.id in engine.crashed:
-                raise mysql_error(1194, table.name)
+                raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
             raise StalePlanError(f"{table.database}.{table.name} has changed")
         self.handle.add_table(table.id)
 
@@ -155,7 +155,7 @@ class Transaction:
         """Raise 1194 if several rows are known to have a normalized key: the redo would remove all of them."""
         stored = self.engine.row_store.table(table.id)
         if stored is not None and key in stored.duplicates:
-            raise mysql_error(1194, table.name)
+            raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
 
     def statement_mark(self) -> Mark:
         """Return the point to which a failing statement rolls back."""
@@ -222,7 +222,7 @@ class Transaction:
 
     def _find_savepoint(self, name: str) -> tuple[int, Mark, list[str]]:
         if (found := self.handle.find_savepoint(name.lower())) is None:
-            raise mysql_error(1305, "SAVEPOINT", name)
+            raise mysql_error(ER.SP_DOES_NOT_EXIST, "SAVEPOINT", name)
         return found
 
     async def freeze(self) -> tuple[list[TableChange], list[TableChange]]:

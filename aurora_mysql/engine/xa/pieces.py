@@ -15,7 +15,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, read_batches
 from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.record import XID_COLUMN, decode_record, encode_record
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool, spill_changes
 
@@ -62,7 +62,7 @@ async def read_pieces(tx: Transaction, xid: Xid, count: int) -> list[TableChange
     sql = f"SELECT number, is_last, piece FROM {table.physical_name} WHERE xid = unhex('{xid.key.hex()}')"
     rows = await query_for_write(tx, sql, tables=[table], latest=True, order=[0])
     if len(rows) != count:
-        raise mysql_error(1194, table.name)
+        raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
     changes, pieces = list[TableChange](), list[bytes]()
 
     def join() -> None:

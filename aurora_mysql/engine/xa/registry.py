@@ -43,7 +43,7 @@ from aurora_mysql.engine.xa.record import (
     define_xa_table,
     encode_state,
 )
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Commit, KeyValues, Row, RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import load_change, measure_change
 from aurora_mysql.util.gil import yield_gil
@@ -82,7 +82,7 @@ class XaRegistry:
     def attach(self, xid: Xid) -> None:
         """Reserve `xid` for a session. Raises 1440 if it is in use."""
         if xid.key in self._attached or xid.key in self._prepared:
-            raise mysql_error(1440)
+            raise mysql_error(ER.XAER_DUPID)
         self._attached.add(xid.key)
 
     def detach(self, xid: Xid) -> None:
@@ -190,10 +190,10 @@ class XaRegistry:
         """
         await self._wait_until_writable(ctx)
         if not self.is_prepared(xid):
-            raise mysql_error(1397)
+            raise mysql_error(ER.XAER_NOTA)
         prepared = self._prepared[xid.key]
         if prepared.is_in_flight:
-            raise mysql_error(1399, "IN DOUBT")
+            raise mysql_error(ER.XAER_RMFAIL, "IN DOUBT")
         removal = TableChange(self._engine.catalog.tables[XA_TABLE_KEY].id, (), [(xid.key,)])
         changes = prepared.changes if commit else ()
         if prepared.piece_count:
@@ -218,7 +218,7 @@ class XaRegistry:
     async def _wait_until_writable(self, ctx: ClientSession) -> None:
         engine = self._engine
         if not engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         await engine.backpressure.wait_to_commit(ctx)
         owner = engine.locks.create_owner(ctx)
         await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
@@ -313,5 +313,5 @@ async def _list_stored_locks(transaction: Transaction, kinds: Sequence[str]) -> 
 
 
 def _limit_error(reason: str) -> MySQLError:
-    error = mysql_error(1402)
+    error = mysql_error(ER.XA_RBROLLBACK)
     return MySQLError(error.errno, error.sqlstate, f"{error.message}: {reason}")

@@ -10,7 +10,7 @@ from typing import Any
 
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.postgresql import messages, types
 from aurora_mysql.postgresql.bind.value_types import ValueType, find_type, make_codec
 from aurora_mysql.postgresql.copy.formats import BinaryReader, LineReader, encode_response
@@ -99,7 +99,7 @@ async def _receive_chunk(session: Session, incomplete: bytes) -> tuple[bytes, bo
     while len(data) < max(_CHUNK_BYTES, 2 * len(incomplete)):  # doubling reads a long row in linear time
         kind, body = await session.client.receive()
         if session.ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         if kind == b"d":
             data += body
         elif kind == b"c":

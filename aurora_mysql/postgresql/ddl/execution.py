@@ -4,16 +4,52 @@ from __future__ import annotations
 
 import datetime as dt
 
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.statement import Session
 
 #: The errors for definitions that PostgreSQL allows: MySQL's limits on names, sizes, keys and expressions.
 _DEFINITION_LIMITS = frozenset(
-    (1060, 1061, 1063, 1067, 1069, 1070, 1071, 1074, 1075, 1101, 1102, 1103, 1117, 1118, 1166, 1170, 1215, 1221, 1280,
-     1292, 1425, 1426, 1822, 1830, 1832, 1833, 3106, 3108, 3109, 3152, 3766, 3780, 3818, 3823, 3837, 3959)
-)  # fmt: skip
+    (
+        ER.DUP_FIELDNAME,
+        ER.DUP_KEYNAME,
+        ER.WRONG_FIELD_SPEC,
+        ER.INVALID_DEFAULT,
+        ER.TOO_MANY_KEYS,
+        ER.TOO_MANY_KEY_PARTS,
+        ER.TOO_LONG_KEY,
+        ER.TOO_BIG_FIELDLENGTH,
+        ER.WRONG_AUTO_KEY,
+        ER.BLOB_CANT_HAVE_DEFAULT,
+        ER.WRONG_DB_NAME,
+        ER.WRONG_TABLE_NAME,
+        ER.TOO_MANY_FIELDS,
+        ER.TOO_BIG_ROWSIZE,
+        ER.WRONG_COLUMN_NAME,
+        ER.BLOB_KEY_WITHOUT_LENGTH,
+        ER.CANNOT_ADD_FOREIGN,
+        ER.WRONG_USAGE,
+        ER.WRONG_NAME_FOR_INDEX,
+        ER.TRUNCATED_WRONG_VALUE,
+        ER.TOO_BIG_SCALE,
+        ER.TOO_BIG_PRECISION,
+        ER.FK_NO_INDEX_PARENT,
+        ER.FK_COLUMN_NOT_NULL,
+        ER.FK_COLUMN_CANNOT_CHANGE,
+        ER.FK_COLUMN_CANNOT_CHANGE_CHILD,
+        ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN,
+        ER.DEPENDENT_BY_GENERATED_COLUMN,
+        ER.GENERATED_COLUMN_REF_AUTO_INC,
+        ER.JSON_USED_AS_KEY,
+        ER.DEPENDENT_BY_DEFAULT_GENERATED_VALUE,
+        ER.FK_INCOMPATIBLE_COLUMNS,
+        ER.CHECK_CONSTRAINT_REFERS_AUTO_INCREMENT_COLUMN,
+        ER.CHECK_CONSTRAINT_CLAUSE_USING_FK_REFER_ACTION_COLUMN,
+        ER.DEPENDENT_BY_FUNCTIONAL_INDEX,
+        ER.DEPENDENT_BY_CHECK_CONSTRAINT,
+    )
+)
 
 
 async def run_mysql(session: Session, sql: str) -> None:

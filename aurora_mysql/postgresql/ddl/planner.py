@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.postgresql import is_temporary_name
 from aurora_mysql.catalog.postgresql_references import may_use_missing
 from aurora_mysql.engine.schema_draft import SchemaDraft
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.changes import TableChange
 from aurora_mysql.postgresql.ddl.databases import CreateDatabase, DropDatabase
 from aurora_mysql.postgresql.ddl.execution import run_mysql
@@ -75,7 +75,7 @@ class _ChangeTables:
             for notice in notices:
                 session.client.send(encode_notice(b"N", notice))
             return await self._fill_table(session, trial) or Outcome(trial.response.tag)
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
 
     async def _fill_table(self, session: Session, trial: Trial) -> Outcome | None:
         created = [table for oid, table in trial.after.items() if oid not in trial.before]

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
@@ -98,7 +98,7 @@ class Evaluator:
                 self._queries[is_for_client] = await run_in_thread(partial(self._translate, translation, is_for_client))
             for sql, indexes in self._queries[is_for_client]:
                 if session.ctx.kill_query:
-                    raise mysql_error(1317)
+                    raise mysql_error(ER.QUERY_INTERRUPTED)
                 values = [json.dumps(rows), *(params[at] for at in indexes)]
                 oids = [types.JSONB, *(self._statement.param_types[at] for at in indexes)]
                 yield await session.mirror.query(sql, values, oids, formats or ())

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.translate.context import CALL_FUNCTION, Call, Translation
@@ -61,7 +61,7 @@ def split_requests(inputs: Sequence[str]) -> Iterator[str]:
 
 def _compute(translation: Translation, call: Call, request: str) -> list[bytes | None]:
     if translation.ctx.kill_query or translation.id not in RUNNING:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
     rows = translation.mirror.query_blocking(call.sql, [request], [types.JSONB], [call.result_format]).data_rows
     values = [None if row[_SIZE_OFFSET] == 0xFF else row[_VALUE_OFFSET:] for row in rows]
     return values if call.finish is None else [None if value is None else call.finish(value) for value in values]

@@ -11,7 +11,7 @@ from typing import Self
 from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.core.programs import postgresql as native
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql.bind.mirror_values import Inputs, MirrorValues, ask_mirror
 from aurora_mysql.postgresql.bind.queries import enter_query, finish_query, list_stored, start_binding
 from aurora_mysql.postgresql.bind.scope import Binding
@@ -34,7 +34,6 @@ from aurora_mysql.sql.type_rules import types
 
 #: The event loop binds only statements up to this size.
 MAX_BOUND_CHARS = 20_000
-_SEVERAL_ROWS = 1242
 
 
 def describe_command(
@@ -165,7 +164,7 @@ class RowQuery:
         except RestartInDuckDB:
             return None
         except MySQLError as error:
-            if error.errno != _SEVERAL_ROWS:
+            if error.errno != ER.SUBQUERY_NO_1_ROW:
                 raise
             return None  # DuckDB reports it in PostgreSQL's words
         return None if found is None else found.rows

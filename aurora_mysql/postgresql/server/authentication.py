@@ -16,7 +16,7 @@ from base64 import b64decode, b64encode
 from aurora_mysql.catalog import passwords
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.scram import ITERATIONS, SALT_BYTES, Verifier, find_verifier
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
@@ -36,7 +36,7 @@ async def authenticate(server: SqlServer, channel: Channel, name: str, address: 
     """Run the exchange and return the account. Raises PgError or MySQLError."""
     host, is_secure = display_host(address), channel.tls is not None
     if server.settings.require_secure_transport and not is_secure:
-        raise mysql_error(3159)
+        raise mysql_error(ER.SECURE_TRANSPORT_REQUIRED)
     account = server.authenticator.resolve_account(name, address, host)
     is_verified = await _verify(server, channel, name, address, account)
     if account is not None:
@@ -44,9 +44,9 @@ async def authenticate(server: SqlServer, channel: Channel, name: str, address: 
     if account is None or not is_verified or (account.require_ssl and not is_secure):
         raise PgError("28P01", f'password authentication failed for user "{name}"', hint="" if is_secure else _TLS_HINT)
     if account.locked:
-        raise mysql_error(3118, name, host)
+        raise mysql_error(ER.ACCOUNT_HAS_BEEN_LOCKED, name, host)
     if server.services.logins.has_password_expired(account):
-        raise mysql_error(1862)
+        raise mysql_error(ER.MUST_CHANGE_PASSWORD_LOGIN)
     _send(channel, _OK)
     return account
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 import time
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError, translate_error
 from aurora_mysql.postgresql.server.channel import Channel
@@ -46,7 +46,7 @@ class Connection:
         while True:
             self.is_idle = handler.is_ready and not session.transaction.is_block
             if self.is_idle and server.is_draining:
-                raise mysql_error(1053)
+                raise mysql_error(ER.SERVER_SHUTDOWN)
             if handler.is_ready and not server.is_draining:
                 self._deliver(True)
                 await channel.wait_for_input()
@@ -106,11 +106,11 @@ class Connection:
                 self._end(PgError("57P05", "terminating connection due to idle-session timeout"))
         for since_s, name in ((channel.read_since_s, "wait_timeout"), (channel.paused_since_s, "net_write_timeout")):
             if since_s is not None and now_s - since_s > self._server.executor.session_variable(self.ctx, name):
-                self.disconnect(mysql_error(4031))
+                self.disconnect(mysql_error(ER.CLIENT_INTERACTION_TIMEOUT))
 
     def _handle_kill(self) -> None:
         self._leave_core()
         if self._session is not None:
             self._session.mirror.cancel()
         if self.ctx.killed:
-            self.disconnect(mysql_error(1053))
+            self.disconnect(mysql_error(ER.SERVER_SHUTDOWN))

@@ -12,6 +12,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.types import Departure, NativeRecord, PostgresqlState, SessionOptions
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
+from aurora_mysql.errors import ER
 from aurora_mysql.postgresql.server.channel import Channel
 from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.native_statements import NativeCaches, NativeStatements
@@ -28,7 +29,6 @@ log = logging.getLogger(__name__)
 
 #: Python handles a longer request.
 _MAX_REQUEST_BYTES = 60 << 10
-_DEADLOCK = 1213
 
 
 class NativeSession:
@@ -170,9 +170,9 @@ class NativeSession:
         self._apply(state)
         if left.failed is not None:
             session.lock_error = left.failed[0]
-            if session.lock_error == _DEADLOCK:
+            if session.lock_error == ER.LOCK_DEADLOCK:
                 engine.locks.report_deadlock()
-            if session.lock_error == _DEADLOCK and ctx.transaction is not None:
+            if session.lock_error == ER.LOCK_DEADLOCK and ctx.transaction is not None:
                 ctx.transaction.roll_back_without_waiting()
                 ctx.transaction = None
         ctx.python_reason = PythonReason(left.declined or PythonReason.ENDPOINT)

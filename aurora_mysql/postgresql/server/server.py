@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from functools import partial
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.databases import MAINTENANCE_DATABASE
@@ -152,7 +152,7 @@ class PostgresqlServer:
 
     def _check_limits(self, user: User, connection_id: int) -> None:
         if self._server.is_draining:
-            raise mysql_error(1053)
+            raise mysql_error(ER.SERVER_SHUTDOWN)
         if not self._server.connections.admits(user) or len(self._by_cancel_key) >= MAX_SESSIONS:
             raise self._server.connections.refuse_over_limit()
         self._services.logins.admit(user, lambda: self._server.connections.count_sessions(user, connection_id))

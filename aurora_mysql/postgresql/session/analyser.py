@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword
 from aurora_mysql.postgresql.session import analysis
@@ -57,7 +57,7 @@ class Analyser:
             if schema.catalog is self._engine.catalog_of(self._ctx) and analysis.is_cacheable(sql):
                 self._cache.add(key, entry)
             return entry
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     def is_analysed(self, sql: str) -> bool:
         return (self._mirrors.database, self._settings.cache_key, sql, ()) in self._cache

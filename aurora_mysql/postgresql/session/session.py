@@ -9,7 +9,7 @@ from typing import NamedTuple
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
 from aurora_mysql.core._native import make_postgresql_template
 from aurora_mysql.engine.schema_draft import SchemaDraft
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.copy.planner import plan_copy
 from aurora_mysql.postgresql.ddl.block import run_block
@@ -47,7 +47,6 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.planning import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
-_INTERRUPTED = 1317
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")
 _CURSOR_COMMANDS = {"DECLARE": cursors.declare, "FETCH": cursors.fetch, "MOVE": cursors.fetch}
 _UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
@@ -132,7 +131,7 @@ class ClientSession:
 
     def check_cancelled(self) -> None:
         if self.ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
 
     async def analyse(self, sql: str, param_types: Sequence[int] = ()) -> Statement:
         return (await self.analyser.look_up(sql, tuple(param_types))).statement
@@ -170,7 +169,7 @@ class ClientSession:
     async def run(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         keyword, postponed = entry.statement.keyword, self.transaction.postponed_keys
         if errno := self.lock_error:
-            self.lock_error, self.ctx.kill_query = 0, self.ctx.kill_query or errno == _INTERRUPTED
+            self.lock_error, self.ctx.kill_query = 0, self.ctx.kill_query or errno == ER.QUERY_INTERRUPTED
             raise mysql_error(errno)
         if keyword not in ENDING_KEYWORDS:
             self.check_cancelled()
@@ -195,7 +194,7 @@ class ClientSession:
                 entry = await self.analyser.revalidate(
                     self.prepared.describe(entry.statement, entry.statement.param_types)
                 )
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     async def _dispatch(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         statement = entry.statement

@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.scope import Scope
 from aurora_mysql.postgresql.translate.context import Translation
@@ -129,7 +129,7 @@ class SqlScope(Scope[Value]):
 
     def translate(self, node: Node) -> Value:
         if self.translation.ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         kind = node["node"]
         if self.grouping and (keys := self.grouping.expressions.get(kind)) and (key := keys.get(identify(node))):
             return key

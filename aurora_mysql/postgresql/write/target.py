@@ -10,7 +10,7 @@ from typing import NoReturn
 from aurora_mysql.catalog.model import Column, Index
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.rows.expressions import Scope
@@ -28,8 +28,6 @@ from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, par
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT, RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
-
-_CHECK_VIOLATED = 3819
 
 
 class Target(TableWriter):
@@ -106,7 +104,7 @@ class Target(TableWriter):
         try:
             await super().check(number, row, ctx, tx)
         except MySQLError as error:
-            if error.errno != _CHECK_VIOLATED:
+            if error.errno != ER.CHECK_CONSTRAINT_VIOLATED:
                 raise
             raise RowViolation("23514", self.checks[number][0], self.table, row) from error
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Index, Table
 from aurora_mysql.catalog.values.converters import to_text
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.names import name_constraint, name_index, split_name
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
@@ -21,7 +21,6 @@ from aurora_mysql.sql.statements.row_writer.cascaded_rows import CascadeViolatio
 from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError
 
 _MAX_SHOWN_BYTES = 64
-_MISSING_PARENT = 1452
 _CASCADE_SQLSTATES = {"null": "23502", "unique": "23505", "check": "23514"}
 
 
@@ -84,7 +83,7 @@ def describe_foreign_key(ctx: SessionContext, schema: MirrorSchema, error: Forei
     child, fk = error.child, error.key
     name = name_constraint(child, fk.name)
     violates = f'violates foreign key constraint "{name}"'
-    if error.errno == _MISSING_PARENT:
+    if error.errno == ER.NO_REFERENCED_ROW_2:
         message = f'insert or update on table "{split_name(child)[1]}" {violates}'
         key = _format_key(ctx, schema, child, fk.columns, error.values)
         detail = f'Key {key}is not present in table "{fk.ref_table}".'

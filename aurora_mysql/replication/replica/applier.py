@@ -21,7 +21,7 @@ from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetc
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.registry import XA_TABLES
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.filters import includes_table, rewrite_database
 from aurora_mysql.replication.replica.logged_statement import build_variables, decode_sql, select_statements
 from aurora_mysql.replication.replica.messages import Images, Part, RowChanges, Savepoint, TableName
@@ -38,10 +38,19 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.statements.admin.xa import parse_xid
 
 #: A full disk, a lost quorum, lock conflicts, an interruption, an undecided XA commit and a lost writer role.
-TEMPORARY_ERRORS = frozenset((1114, 1180, 1205, 1213, 1317, 1399, 1836))
+TEMPORARY_ERRORS = frozenset(
+    (
+        ER.RECORD_FILE_FULL,
+        ER.ERROR_DURING_COMMIT,
+        ER.LOCK_WAIT_TIMEOUT,
+        ER.LOCK_DEADLOCK,
+        ER.QUERY_INTERRUPTED,
+        ER.XAER_RMFAIL,
+        ER.READ_ONLY_MODE,
+    )
+)
 #: The source has validated its rows, so defaults and generated values are computed without strict mode.
 _ROW_VARIABLES = {"sql_mode": "ALLOW_INVALID_DATES", "foreign_key_checks": True}
-_SYNTAX_ERROR = 1064
 _SHOWN_SQL_CHARS = 400
 
 
@@ -135,7 +144,7 @@ class Applier:
                     self._savepoints[step.name] = tx.statement_mark()
                 case Savepoint():
                     if step.name not in self._savepoints:
-                        raise mysql_error(1305, "SAVEPOINT", step.name.decode(errors="replace"))
+                        raise mysql_error(ER.SP_DOES_NOT_EXIST, "SAVEPOINT", step.name.decode(errors="replace"))
                     self._searches.clear()
                     await tx.go_back_to(self._savepoints[step.name])
                 case XaId():
@@ -155,7 +164,7 @@ class Applier:
                 if self._time_slice.is_over():
                     await self._time_slice.yield_now()
         except BinlogError as error:
-            raise MySQLError(13121, "HY000", str(error)) from None
+            raise MySQLError(ER.REPLICA_RELAY_LOG_READ_FAILURE, "HY000", str(error)) from None
 
     def _is_prepared_already(self, part: Part) -> bool:
         position = self._store.state.position
@@ -184,7 +193,7 @@ class Applier:
             await self._save(replace(position, unfinished=part.name))
             await self._engine.xa.end(self._ctx, xid, commit=commits)
         elif commits and position.unfinished != part.name:
-            raise mysql_error(1397)
+            raise mysql_error(ER.XAER_NOTA)
 
     async def _apply_statement(self, tx: Transaction, part: Part, event: Query) -> None:
         self._tables.clear()
@@ -199,9 +208,11 @@ class Applier:
             mode, catalog = ctx.settings.sql_mode, self._engine.catalog
             if statements := await asyncio.to_thread(select_statements, sql, event, mode, filters, catalog):
                 if event.errno:
-                    raise mysql_error(13117, f"the statement ended with error {event.errno} on the source")
+                    raise mysql_error(
+                        ER.REPLICA_FATAL_ERROR, f"the statement ended with error {event.errno} on the source"
+                    )
                 if tx.has_writes or self._has_defined_table:
-                    raise mysql_error(13117, "the statement follows other changes in its transaction")
+                    raise mysql_error(ER.REPLICA_FATAL_ERROR, "the statement follows other changes in its transaction")
                 await self._run_statements(part, statements)
         except MySQLError as error:
             raise _add_statement(error, sql) from None
@@ -227,6 +238,6 @@ class Applier:
 
 def _add_statement(error: MySQLError, sql: str) -> MySQLError:
     """Return `error` with the start of its statement, but without passwords or their hashes."""
-    shown = mask_statement(sql[:_SHOWN_SQL_CHARS], _SYNTAX_ERROR).encode(errors="replace").decode()
-    reason = "This server doesn't support the statement's syntax" if error.errno == _SYNTAX_ERROR else error.message
+    shown = mask_statement(sql[:_SHOWN_SQL_CHARS], ER.PARSE_ERROR).encode(errors="replace").decode()
+    reason = "This server doesn't support the statement's syntax" if error.errno == ER.PARSE_ERROR else error.message
     return MySQLError(error.errno, error.sqlstate, f"{reason}. Query: {shown}")

@@ -11,7 +11,7 @@ from aurora_mysql.binlog.gtid import MariadbGtid
 from aurora_mysql.binlog.row_reader import RowReader
 from aurora_mysql.binlog.table_map import TableMap
 from aurora_mysql.binlog.wire import BinlogError
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.replica.messages import (
     STATEMENT_FORMAT,
     Batch,
@@ -135,7 +135,9 @@ class Assembler:
         is_own = header.server_id == request.server_id
         self._open = _Transaction(part, is_skipped or is_own, has_begun=False)
         if is_own and not is_skipped and not request.has_binary_log:
-            raise mysql_error(13117, "another server wrote it with our server id; change ours with SET PERSIST")
+            raise mysql_error(
+                ER.REPLICA_FATAL_ERROR, "another server wrote it with our server id; change ours with SET PERSIST"
+            )
         return self._open
 
     def _add_query(self, transaction: _Transaction, event: events.Query) -> None:
@@ -161,12 +163,14 @@ class Assembler:
     def _add_unsupported(self, transaction: _Transaction, event: events.StatementData | events.Incident) -> None:
         if isinstance(event, events.Incident):
             if not transaction.is_skipped:
-                raise mysql_error(13117, f"the source reports that its log lacks changes: {event.message}")
+                raise mysql_error(
+                    ER.REPLICA_FATAL_ERROR, f"the source reports that its log lacks changes: {event.message}"
+                )
             if not transaction.has_begun:
                 self._end(transaction, event.header)
         # The statement after an AUTO_INCREMENT value is refused anyway, unless the filters exclude it.
         elif not transaction.is_skipped and event.header.type != events.EventType.INTVAR:
-            raise mysql_error(13117, STATEMENT_FORMAT)
+            raise mysql_error(ER.REPLICA_FATAL_ERROR, STATEMENT_FORMAT)
 
     def _add_rows(self, transaction: _Transaction, event: events.Rows) -> None:
         table_map = event.table_map
@@ -189,11 +193,11 @@ class Assembler:
         self._pipe.send(TableRequest((table_map.database, table_map.name)))
         table = self._pipe.receive()
         if table is None:
-            raise mysql_error(1146, table_map.database, table_map.name)
+            raise mysql_error(ER.NO_SUCH_TABLE, table_map.database, table_map.name)
         try:
             return RowReader(table_map, table) if table else None
         except BinlogError as error:
-            raise MySQLError(13146, "HY000", str(error)) from None
+            raise MySQLError(ER.SERVER_REPLICA_CONVERSION_FAILED, "HY000", str(error)) from None
 
     def _count_change(self, transaction: _Transaction, size_bytes: int) -> None:
         """Enforce the limits after a row or savepoint was added, and send a batch that is full."""
@@ -201,7 +205,7 @@ class Assembler:
         transaction.size_bytes += size_bytes
         if transaction.rows > MAX_TRANSACTION_ROWS or transaction.size_bytes > MAX_TRANSACTION_BYTES:
             limits = f"{MAX_TRANSACTION_ROWS} row changes or {MAX_TRANSACTION_BYTES >> 20} MiB"
-            raise MySQLError(1197, "HY000", f"The transaction has more than {limits}")
+            raise MySQLError(ER.TRANS_CACHE_FULL, "HY000", f"The transaction has more than {limits}")
         self._unsent_rows += 1
         self._unsent_bytes += size_bytes
         if self._unsent_rows >= _BATCH_ROWS or self._unsent_bytes >= _BATCH_BYTES:

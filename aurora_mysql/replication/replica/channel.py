@@ -12,7 +12,7 @@ from collections.abc import Awaitable
 from dataclasses import replace
 from typing import TypeVar
 
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.applier import TEMPORARY_ERRORS, Applier
 from aurora_mysql.replication.replica.messages import Batch, Connected, Ended, Request, TableRequest
 from aurora_mysql.replication.replica.progress import describe_failure
@@ -63,7 +63,9 @@ class Channel:
             failure = await self._follow_with_retries()
         except Exception as error:
             log.exception("replication failed unexpectedly")
-            failure = Failure(1815, f"Internal error: {type(error).__name__}; see the instance's log", time.time())
+            failure = Failure(
+                ER.INTERNAL_ERROR, f"Internal error: {type(error).__name__}; see the instance's log", time.time()
+            )
         self._activity.failure = Failure()
         if self._ctx.killed:
             return
@@ -89,7 +91,7 @@ class Channel:
                     if error.errno not in TEMPORARY_ERRORS:
                         return describe_failure(error, applier.current)
                 elif retries > _MAX_RETRIES:
-                    return describe_failure(mysql_error(13117, error), None)
+                    return describe_failure(mysql_error(ER.REPLICA_FATAL_ERROR, error), None)
                 if not self._ctx.killed:
                     log.warning("replication will retry after: %s", error)
             await self._wait(asyncio.sleep(_FIRST_RETRY_S * min(retries, _MAX_RETRIES)))

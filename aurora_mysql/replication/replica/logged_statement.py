@@ -14,7 +14,7 @@ from aurora_mysql.binlog.query_settings import (
 )
 from aurora_mysql.catalog.collations.charsets import CHARSETS, Collation, get_collation
 from aurora_mysql.catalog.model import Catalog
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.filters import rewrite_database
 from aurora_mysql.replication.replica.statement_scope import StatementScope
 from aurora_mysql.sql.context.replica_control import Filters
@@ -37,7 +37,7 @@ def build_variables(event: Query) -> dict[str, Value]:
     settings = event.settings
     client, connection, server = map(_find_collation, settings.collation_ids or (_UTF8MB4_GENERAL_CI,) * 3)
     if settings.time_zone not in (None, "SYSTEM") and zone(settings.time_zone) is None:
-        raise mysql_error(1298, settings.time_zone)
+        raise mysql_error(ER.UNKNOWN_TIME_ZONE, settings.time_zone)
     explicit_defaults = settings.explicit_defaults_for_timestamp
     if explicit_defaults is None:
         explicit_defaults = settings.utf8mb4_collation_id or settings.flags2 & MARIADB_OPTION_EXPLICIT_DEFAULTS
@@ -61,7 +61,7 @@ def build_variables(event: Query) -> dict[str, Value]:
 def _find_collation(collation_id: int) -> Collation:
     """Return a collation. For one that only MariaDB has, return the default of its character set."""
     if (charset := find_charset(collation_id)) is None:
-        raise mysql_error(1273, collation_id)
+        raise mysql_error(ER.UNKNOWN_COLLATION, collation_id)
     return COLLATIONS_BY_ID.get(collation_id) or get_collation(CHARSETS[charset].default_collation)
 
 
@@ -75,7 +75,7 @@ def select_statements(sql: str, event: Query, mode: SqlMode, filters: Filters, c
     if not statements:
         return []
     if len(statements) > 1:
-        raise mysql_error(1064, "", 1)
+        raise mysql_error(ER.PARSE_ERROR, "", 1)
     (statement,) = statements
     if not is_parsed_in_mode(statement):
         mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # Splitting has escaped the backslashes.

@@ -10,7 +10,7 @@ from functools import reduce
 
 from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition
 from aurora_mysql.binlog.wire import BinlogError
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.replica.messages import Gtid, Part
 from aurora_mysql.sql.context.replica_control import Failure, Position, Until, parse_file_number
 
@@ -30,7 +30,7 @@ class Gtids:
         try:
             return cls("", text) if _MARIADB_POSITION.match(text) else cls(text)
         except BinlogError:
-            raise mysql_error(1772, text) from None
+            raise mysql_error(ER.MALFORMED_GTID_SET_SPECIFICATION, text) from None
 
     def add(self, gtid: Gtid | None) -> None:
         if isinstance(gtid, MariadbGtid):
@@ -71,7 +71,7 @@ class StopCondition:
     def __init__(self, until: Until) -> None:
         self._until, self._before, self._after = until, Gtids.parse(until.before_gtids), Gtids.parse(until.after_gtids)
         if until.file and parse_file_number(until.file) < 0:
-            raise mysql_error(1277)
+            raise mysql_error(ER.BAD_REPLICA_UNTIL_COND)
 
     def is_reached(self, file: str, offset: int, applied: Gtids) -> bool:
         until = self._until

@@ -9,11 +9,11 @@ from contextlib import closing
 from functools import partial
 
 import pymysql
-from pymysql.constants import CR, ER
+from pymysql.constants import CR
 
 from aurora_mysql.binlog.decoder import EventDecoder
 from aurora_mysql.binlog.wire import BinlogError
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.replica.assembler import Assembler, UntilReachedError
 from aurora_mysql.replication.replica.messages import Ended, Request
 from aurora_mysql.replication.replica.progress import describe_failure
@@ -51,8 +51,12 @@ def _follow(request: Request, assembler: Assembler, pipe: ParentPipe) -> Ended:
     except (pymysql.Error, OSError) as error:
         has_number = isinstance(error, pymysql.Error) and len(error.args) == 2 and error.args[0]
         errno, reason = error.args if has_number else (CR.CR_SERVER_LOST, error)
-        if errno == ER.MASTER_FATAL_ERROR_READING_BINLOG:
-            return _describe_connection_error(13114, mysql_error(13114, errno, reason).message, is_temporary=False)
+        if errno == ER.SOURCE_FATAL_ERROR_READING_BINLOG:
+            return _describe_connection_error(
+                ER.SERVER_SOURCE_FATAL_ERROR_READING_BINLOG,
+                mysql_error(ER.SERVER_SOURCE_FATAL_ERROR_READING_BINLOG, errno, reason).message,
+                is_temporary=False,
+            )
         settings = request.state.source
         message = f"Error connecting to source '{settings.user}@{settings.host}:{settings.port}': {reason}"
         return _describe_connection_error(errno, message, is_temporary=True)
@@ -80,7 +84,9 @@ def _stream(source: SourceConnection, assembler: Assembler, report_connected: Ca
     except UntilReachedError:
         return Ended()
     except BinlogError as error:
-        return Ended(describe_failure(MySQLError(13121, "HY000", str(error)), assembler.open_part))
+        return Ended(
+            describe_failure(MySQLError(ER.REPLICA_RELAY_LOG_READ_FAILURE, "HY000", str(error)), assembler.open_part)
+        )
     except MySQLError as error:
         return Ended(describe_failure(error, assembler.open_part))
 

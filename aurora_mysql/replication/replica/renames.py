@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from aurora_mysql.catalog.model import Catalog
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.replica.messages import TableName
 from aurora_mysql.sql.parse.ddl.printer import backtick
 
 #: An old and a new name.
 Rename = tuple[TableName, TableName]
-_NO_SUCH_TABLE = 1146
 
 
 def quote_table(name: TableName) -> str:
@@ -25,7 +24,7 @@ def build_drop(name: TableName, catalog: Catalog) -> str:
 def require_local_copy(name: TableName, catalog: Catalog) -> None:
     """Raise 1146 unless a table that is not replicated exists here, so that it can get a replicated name."""
     if name not in catalog.tables and name not in catalog.views:
-        error = mysql_error(_NO_SUCH_TABLE, *name)
+        error = mysql_error(ER.NO_SUCH_TABLE, *name)
         advice = "The source gives it a replicated name, but its rows were not replicated. Copy the table first"
         raise MySQLError(error.errno, error.sqlstate, f"{error.message}. {advice}")
 

@@ -11,7 +11,7 @@ from typing import TypedDict
 
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.replica.channel import Channel
 from aurora_mysql.replication.replica.local_writes import is_local_write
 from aurora_mysql.replication.replica.progress import StopCondition, set_gtids
@@ -112,10 +112,10 @@ class ReplicaService:
 
     async def change(self, ctx: SessionContext, edit: Callable[[ReplicaState], ReplicaState]) -> None:
         if not self._services.engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         async with self._lock:
             if self.is_running:
-                raise mysql_error(3081)
+                raise mysql_error(ER.REPLICA_CHANNEL_MUST_STOP)
             old = self._store.state
             await self._edit(ctx, edit)
             if (old.position, old.filters) != (self._store.state.position, self._store.state.filters):
@@ -128,13 +128,13 @@ class ReplicaService:
     async def start_replication(self, ctx: SessionContext, until: Until) -> None:
         def mark_started(state: ReplicaState) -> ReplicaState:
             if not state.source.host or not state.source.user:
-                raise mysql_error(1200)
+                raise mysql_error(ER.BAD_REPLICA)
             return replace(state, until=until, failure=Failure(), started_in=self._services.cluster.cluster_id)
 
         StopCondition(until)  # This validates it.
         async with self._lock:
             if self.is_running:
-                ctx.warn("Note", 3083, mysql_error(3083).message)
+                ctx.warn("Note", ER.REPLICA_CHANNEL_WAS_RUNNING, mysql_error(ER.REPLICA_CHANNEL_WAS_RUNNING).message)
                 return
             await self._edit(ctx, mark_started)
             self._open_channel()
@@ -143,7 +143,9 @@ class ReplicaService:
         _refuse_table_locks(ctx)
         async with self._lock:
             if not self.is_running:
-                ctx.warn("Note", 3084, mysql_error(3084).message)
+                ctx.warn(
+                    "Note", ER.REPLICA_CHANNEL_WAS_NOT_RUNNING, mysql_error(ER.REPLICA_CHANNEL_WAS_NOT_RUNNING).message
+                )
             await self._close_channel()
             await self._edit(ctx, lambda state: replace(state, started_in=""))
 
@@ -165,4 +167,4 @@ class ReplicaService:
 
 def _refuse_table_locks(ctx: SessionContext) -> None:
     if ctx.table_locks:
-        raise mysql_error(1192)
+        raise mysql_error(ER.LOCK_OR_ACTIVE_TRANSACTION)

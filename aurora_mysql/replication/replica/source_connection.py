@@ -15,7 +15,7 @@ import pymysql
 
 from aurora_mysql.binlog import commands
 from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.messages import Connected, Request
 from aurora_mysql.sql.context.replica_control import SourceSettings
 from aurora_mysql.util.system_zone import identify_system_zone
@@ -39,7 +39,9 @@ class SourceConnection:
         try:
             tls, public_key = _build_tls_context(source) if source.ssl else None, _read_public_key(source)
         except (OSError, ValueError) as error:
-            raise mysql_error(13117, f"the TLS settings or the public key can't be used: {error}") from None
+            raise mysql_error(
+                ER.REPLICA_FATAL_ERROR, f"the TLS settings or the public key can't be used: {error}"
+            ) from None
         client = pymysql.connect(
             host=source.host, port=source.port, user=source.user, password=source.password.encode(),
             bind_address=source.bind or None, ssl=tls, ssl_disabled=tls is None, server_public_key=public_key,
@@ -68,7 +70,9 @@ class SourceConnection:
         clock_offset_s = time.time() - float(now_s)
         if server_id == self._request.server_id:
             advice = "choose another one here with SET PERSIST server_id"
-            raise mysql_error(13117, f"source and replica have the same server id, {server_id}; {advice}")
+            raise mysql_error(
+                ER.REPLICA_FATAL_ERROR, f"source and replica have the same server id, {server_id}; {advice}"
+            )
         uuid = "" if self._is_mariadb else self._query("SELECT @@global.server_uuid")[0]
         return Connected(server_id, uuid, clock_offset_s)
 
@@ -126,7 +130,7 @@ class SourceConnection:
             if len(packet) == _FULL_PACKET_BYTES:
                 self._pieces.append(packet)
                 if len(self._pieces) * _FULL_PACKET_BYTES > _MAX_EVENT_BYTES:
-                    raise mysql_error(13117, "the source sent an event of more than 1 GiB")
+                    raise mysql_error(ER.REPLICA_FATAL_ERROR, "the source sent an event of more than 1 GiB")
                 continue
             if self._pieces:
                 packet, self._pieces = b"".join([*self._pieces, packet]), []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.trigger_names import find_trigger
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.filters import includes_accounts, includes_table
 from aurora_mysql.replication.replica.messages import STATEMENT_FORMAT, TableName
 from aurora_mysql.replication.replica.renames import (
@@ -49,7 +49,7 @@ class StatementScope:
         target = self._find_write_target()
         if target is not None and not self._includes(target):
             return []
-        raise mysql_error(13117, STATEMENT_FORMAT)
+        raise mysql_error(ER.REPLICA_FATAL_ERROR, STATEMENT_FORMAT)
 
     def _includes(self, name: TableName) -> bool:
         return includes_table(self._filters, name)
@@ -90,7 +90,7 @@ class StatementScope:
             return self._select_table_change()
         sql = self._select_for(self._read_name())
         if sql and verb == "CREATE" and kind == "TABLE" and self._skip_to("SELECT"):
-            raise mysql_error(13117, STATEMENT_FORMAT)
+            raise mysql_error(ER.REPLICA_FATAL_ERROR, STATEMENT_FORMAT)
         return sql
 
     def _select_trigger(self, verb: str) -> list[str]:

@@ -15,7 +15,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import check_counters
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.replica.messages import Images
 from aurora_mysql.replication.replica.row_search import RowSearch
@@ -98,7 +98,7 @@ class TableApplier:
             at for at, value in enumerate(image) if value is not MISSING and not table.columns[at].generated
         )
         if not positions:
-            raise mysql_error(1032, f"{table.database}.{table.name}")
+            raise mysql_error(ER.KEY_NOT_FOUND, f"{table.database}.{table.name}")
         key = (table.id, positions, is_signed)
         if key not in self._searches:
             self._searches[key] = RowSearch(
@@ -133,7 +133,7 @@ class TableApplier:
         else:
             row = await get_for_update(tx, table, key)
         if row is None:
-            raise mysql_error(1032, f"{table.database}.{table.name}")
+            raise mysql_error(ER.KEY_NOT_FOUND, f"{table.database}.{table.name}")
         return row
 
     async def _complete(self, tx: Transaction, old: Row | None, image: Row) -> Row:

@@ -23,7 +23,7 @@ from aurora_mysql.binlog.events import (
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.source.file_reader import FileReader, UnreadableError
 from aurora_mysql.replication.source.layout import LogFile, format_gtids
 from aurora_mysql.replication.source.store import LogStore
@@ -40,7 +40,7 @@ _FILE_EVENTS = frozenset((EventType.FORMAT_DESCRIPTION, EventType.PREVIOUS_GTIDS
 
 def refuse_dump(reason: str) -> MySQLError:
     """Return the error after which a replica stops instead of reconnecting."""
-    return MySQLError(1236, "HY000", reason)
+    return MySQLError(ER.SOURCE_FATAL_ERROR_READING_BINLOG, "HY000", reason)
 
 
 class Dump:
@@ -67,7 +67,7 @@ class Dump:
         try:
             async for events in self._read_files():
                 if self._ctx.kill_query:
-                    raise mysql_error(1317)
+                    raise mysql_error(ER.QUERY_INTERRUPTED)
                 yield events
         except UnreadableError as error:
             raise refuse_dump(str(error)) from None
@@ -169,7 +169,7 @@ def _decode_request(command: bytes) -> PositionDump | GtidDump:
     try:
         return PositionDump.decode(command[1:]) if command[0] == COM_BINLOG_DUMP else GtidDump.decode(command[1:])
     except BinlogError:
-        raise mysql_error(1835) from None
+        raise mysql_error(ER.MALFORMED_PACKET) from None
 
 
 def _get_client_setting(ctx: SessionContext, name: str) -> str | None:

@@ -9,7 +9,7 @@ from aurora_mysql.binlog.events import EventType, Header
 from aurora_mysql.binlog.gtid import GtidSet, format_source
 from aurora_mysql.binlog.table_map import TABLE_ID_BYTES
 from aurora_mysql.binlog.wire import Cursor
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.source.file_reader import FileReader, UnreadableError
 from aurora_mysql.replication.source.store import LogStore
@@ -24,7 +24,9 @@ async def list_events(store: LogStore, name: str, position: int) -> AsyncIterato
         async for batch in FileReader(store, file, max(position, events.FIRST_POSITION)).read():
             yield [(file.name, *_describe_event(event)) for event in batch]
     except UnreadableError as error:
-        raise MySQLError(1220, "HY000", f"Error when executing command SHOW BINLOG EVENTS: {error}") from None
+        raise MySQLError(
+            ER.ERROR_WHEN_EXECUTING_COMMAND, "HY000", f"Error when executing command SHOW BINLOG EVENTS: {error}"
+        ) from None
 
 
 def _describe_event(event: bytes) -> Row:

@@ -10,7 +10,7 @@ from functools import partial
 
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.source import store
 from aurora_mysql.replication.source.capture import CommitCapture
@@ -179,7 +179,7 @@ class BinlogService:
 
     async def _wait_for_change(self, ctx: SessionContext, timeout_s: float | None = None) -> None:
         if ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         ctx.on_kill.append(self._notify)
         try:
             await ensure_task()
@@ -191,13 +191,17 @@ class BinlogService:
 
     async def _wait_for_progress(self, ctx: SessionContext) -> None:
         if self._failures >= _MAX_SILENT_FAILURES:
-            raise MySQLError(1598, "HY000", "The binary log can't be written at the moment; see the server's log")
+            raise MySQLError(
+                ER.BINLOG_LOGGING_IMPOSSIBLE,
+                "HY000",
+                "The binary log can't be written at the moment; see the server's log",
+            )
         await self._wait_for_change(ctx)
 
     async def _wait_until(self, ctx: SessionContext, is_done: Callable[[LogWriter, LogState], bool]) -> LogWriter:
         while self._writer is None or self._state is None or not is_done(self._writer, self._state):
             if not self.is_active:
-                raise mysql_error(1381)
+                raise mysql_error(ER.NO_BINARY_LOGGING)
             await self._wait_for_progress(ctx)
         return self._writer
 
@@ -226,7 +230,7 @@ class BinlogService:
         state = (await self._wait_until(ctx, lambda *_: True)).store.state
         kept = state.find_file_at(before_us) if to_file is None else state.find_file(to_file)
         if kept is None:
-            raise MySQLError(1373, "HY000", "Target log not found in binlog index")
+            raise MySQLError(ER.UNKNOWN_TARGET_BINLOG, "HY000", "Target log not found in binlog index")
         await self._change_files(ctx, min_first=kept.number)
 
     async def _change_files(self, ctx: SessionContext, *, min_first: int = 0, min_last: int = 0) -> None:
@@ -239,7 +243,7 @@ class BinlogService:
     async def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row], None]:
         async for rows in list_events((await self._catch_up(ctx)).store, file, position):
             if ctx.kill_query:
-                raise mysql_error(1317)
+                raise mysql_error(ER.QUERY_INTERRUPTED)
             yield rows
 
     async def dump(self, ctx: SessionContext, command: bytes) -> AsyncGenerator[list[bytes], None]:

@@ -21,7 +21,7 @@ from mysql_mimic.auth import User as PluginUser
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import CACHING_SHA2, NATIVE
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.session.mysql.auth_plugins import (
     FAST_OK,
     UNMATCHABLE_SHA2_HASH,
@@ -121,7 +121,9 @@ class Authenticator:
         if account is not None and account.plugin == self.plugins.iam.name and not io.secure:
             # With a decoy, the client would fail on its own: a token is too long to be encrypted with the RSA key.
             log.info("IAM login of %r refused: the connection does not use TLS", request.user)
-            raise mysql_error(1045, request.user, host_name, "YES" if has_password(request.auth_response) else "NO")
+            raise mysql_error(
+                ER.ACCESS_DENIED_ERROR, request.user, host_name, "YES" if has_password(request.auth_response) else "NO"
+            )
         is_private = io.secure or io.is_unix_socket  # clients then send a password without encrypting it
         real = account if account is not None and self._may_use_plugin(account, secure=io.secure) else None
         target = real if real is not None else self._make_decoy(request.user)
@@ -154,9 +156,11 @@ class Authenticator:
         if real is not None:
             self.on_attempt(real, host_name, verified)
         if not verified or real is None or (real.require_ssl and not io.secure):
-            raise mysql_error(1045, request.user, host_name, "YES" if has_password(response) else "NO")
+            raise mysql_error(
+                ER.ACCESS_DENIED_ERROR, request.user, host_name, "YES" if has_password(response) else "NO"
+            )
         if real.locked:
-            raise mysql_error(3118, request.user, host_name)
+            raise mysql_error(ER.ACCOUNT_HAS_BEEN_LOCKED, request.user, host_name)
         return real
 
     def resolve_account(self, user: str, host: str, host_name: str) -> User | None:
@@ -198,7 +202,7 @@ async def _negotiate_plugin(
     wanted = plugin.client_plugin_name  # None accepts every client plugin
     if not request.capabilities & CLIENT_PLUGIN_AUTH:
         if wanted not in (None, NATIVE):
-            raise mysql_error(1251)
+            raise mysql_error(ER.NOT_SUPPORTED_AUTH_MODE)
     elif wanted is not None and (new_exchange or request.plugin != wanted):
         scramble = new_scramble()
         io.send(server_packets.auth_switch(wanted, scramble))

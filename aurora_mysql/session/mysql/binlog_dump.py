@@ -6,7 +6,7 @@ from contextlib import aclosing
 
 from aurora_mysql.binlog.commands import COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID, Registration
 from aurora_mysql.binlog.wire import BinlogError
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.protocol.wire import frames
 from aurora_mysql.session.mysql.responses import ResponseWriter
@@ -18,7 +18,7 @@ DUMP_COMMANDS = {COM_BINLOG_DUMP: "Binlog Dump", COM_BINLOG_DUMP_GTID: "Binlog D
 
 def _check_access(client: Client) -> None:
     if client.password_expired:
-        raise mysql_error(1820)
+        raise mysql_error(ER.MUST_CHANGE_PASSWORD)
     privileges.check(client.server.services.engine.catalog, client.ctx, [("REPLICATION SLAVE", "", "")])
 
 
@@ -28,7 +28,7 @@ def register_replica(responses: ResponseWriter, payload: bytes) -> None:
     try:
         replica = Registration.decode(payload[1:])
     except BinlogError:
-        raise mysql_error(1835) from None
+        raise mysql_error(ER.MALFORMED_PACKET) from None
     client.ctx.registered_replica = replica.server_id, replica.host, replica.port
     responses.send_ok()
 
@@ -41,7 +41,7 @@ def start_dump(responses: ResponseWriter, payload: bytes) -> None:
     if connection.is_link:
         raise unsupported("reading the binary log through a routed connection; use the cluster endpoint")
     if binlog is None:
-        raise mysql_error(1381)
+        raise mysql_error(ER.NO_BINARY_LOGGING)
     ctx.command, ctx.state = DUMP_COMMANDS[payload[0]], "Sending binlog events to the replica"
 
     async def send() -> None:

@@ -7,14 +7,11 @@ from collections.abc import Awaitable, Coroutine
 from functools import partial
 
 from aurora_mysql.core._native import StatementIdentity
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.channel_types import Phase
 from aurora_mysql.sql.context.quarantine import run_as
-
-#: The error number in the record of a statement whose client disconnected.
-_NET_ERROR_ON_WRITE = 1160
 
 
 class CommandRunner:
@@ -78,7 +75,7 @@ class CommandRunner:
         except MySQLError as exc:
             connection.send_error(exc)
         except ConnectionError:
-            connection.note_failure(_NET_ERROR_ON_WRITE)
+            connection.note_failure(ER.NET_ERROR_ON_WRITE)
             connection.close()
         except Exception:
             connection.send_internal_error()

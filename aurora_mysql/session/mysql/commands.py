@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine
 
 from aurora_mysql.binlog.commands import COM_REGISTER_SLAVE
 from aurora_mysql.engine.waits import Wait
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.session.mysql import binlog_dump
 from aurora_mysql.session.mysql.change_user import change_user
 from aurora_mysql.session.mysql.client import Client
@@ -108,7 +108,7 @@ class CommandHandler:
             return None
         command = _COMMANDS.get(code)
         if command is None:
-            raise mysql_error(1047)
+            raise mysql_error(ER.UNKNOWN_COM_ERROR)
         self._begin(counted=code not in _UNCOUNTED)
         command(self, payload)
         return None
@@ -194,7 +194,7 @@ class CommandHandler:
             account
         )
         if self.client.password_expired and not _PASSWORD_CHANGE.match(sql):
-            raise mysql_error(1820)
+            raise mysql_error(ER.MUST_CHANGE_PASSWORD)
 
     async def _run_text(self, sql: str) -> None:
         await self._server.admission.wait_for_slot()
@@ -261,14 +261,14 @@ class CommandHandler:
     def _debug(self, _payload: bytes) -> None:
         """Handle COM_DEBUG. MySQL dumps its state to the error log; this server only checks the privilege."""
         if not self._server.is_administrator(self.client.ctx.user):
-            raise mysql_error(1227, "SUPER")
+            raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "SUPER")
         self.responses.send_eof()
 
     def _set_option(self, payload: bytes) -> None:
         self.client.ctx.command = "Set option"
         option = Reader(payload, 1).uint(2)
         if option > 1:
-            raise mysql_error(1047)
+            raise mysql_error(ER.UNKNOWN_COM_ERROR)
         self.client.ctx.multi_statements = option == 0
         self.responses.send_eof()
 

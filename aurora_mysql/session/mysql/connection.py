@@ -12,7 +12,7 @@ from typing import Protocol, cast
 from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.core._native import Session
 from aurora_mysql.core.types import Departure, LinkOptions
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.mysql.auth import new_scramble
 from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
@@ -330,10 +330,10 @@ class Connection(PacketChannel):
         """Log an unexpected exception (by default the one being handled) and send the client a generic error."""
         if isinstance(error or sys.exception(), MemoryError):
             log.warning("connection %d: out of memory while running a command", self.connection_id)
-            self.send_error(mysql_error(1041))
+            self.send_error(mysql_error(ER.OUT_OF_RESOURCES))
             return
         log.error("connection %d: command failed unexpectedly", self.connection_id, exc_info=error or True)
-        self.send_error(mysql_error(1815, "unexpected failure, see the server's log"))
+        self.send_error(mysql_error(ER.INTERNAL_ERROR, "unexpected failure, see the server's log"))
 
     def note_failure(self, errno: int) -> None:
         """Store the error number in the record of the running statement, if there is one."""

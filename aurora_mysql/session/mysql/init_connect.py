@@ -6,7 +6,7 @@ import logging
 from collections.abc import AsyncIterator
 
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.result import EncodedResult, LocalInfile, Result, ResultSet
@@ -40,7 +40,7 @@ async def run_init_connect(client: Client) -> None:
         if ctx.running is not None:
             ctx.running.errno = error.errno
         who = (ctx.connection_id, ctx.database or "unconnected", ctx.login_user, ctx.login_host)
-        raise mysql_error(1184, *who, "init_connect command failed") from error
+        raise mysql_error(ER.NEW_ABORTING_CONNECTION, *who, "init_connect command failed") from error
     finally:
         await close(results)
         services.statements.end(ctx)
@@ -51,7 +51,7 @@ async def run_init_connect(client: Client) -> None:
 async def _discard(result: Result) -> None:
     if isinstance(result, LocalInfile):
         await result.abandon()
-        raise mysql_error(3948)
+        raise mysql_error(ER.CLIENT_LOCAL_FILES_DISABLED)
     if isinstance(result, ResultSet | EncodedResult) and isinstance(result.rows, AsyncIterator):
         try:
             async for _ in result.rows:

@@ -6,7 +6,7 @@ import asyncio
 import logging
 
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import LocalInfile, Ok
@@ -26,7 +26,7 @@ async def receive_infile(connection: Channel, ctx: SessionContext, request: Loca
     """
     try:
         if not ctx.local_infile:
-            raise mysql_error(3948)
+            raise mysql_error(ER.CLIENT_LOCAL_FILES_DISABLED)
         connection.send(b"\xfb" + request.filename.encode("utf-8", "surrogateescape"))
         return await _FileReceiver(connection, ctx, request, timeout_s).run()
     except BaseException:
@@ -75,13 +75,13 @@ class _FileReceiver:
         self._is_consuming = True
         try:
             if self._ctx.kill_query:
-                raise mysql_error(1317)
+                raise mysql_error(ER.QUERY_INTERRUPTED)
             return await self._request.consume(chunk)
         except MySQLError as exc:
             self._failure = exc
         except Exception:
             log.exception("connection %d: LOAD DATA failed unexpectedly", self._ctx.connection_id)
-            self._failure = mysql_error(1815, "unexpected failure, see the server's log")
+            self._failure = mysql_error(ER.INTERNAL_ERROR, "unexpected failure, see the server's log")
         finally:
             self._is_consuming = False
         await self._request.abandon()
@@ -90,5 +90,5 @@ class _FileReceiver:
     def _handle_kill(self) -> None:
         """Abandon the statement now, because the client may take long to send the rest of the file."""
         if not self._is_consuming and self._failure is None:
-            self._failure = mysql_error(1317)
+            self._failure = mysql_error(ER.QUERY_INTERRUPTED)
             self._abandon_task = asyncio.ensure_future(self._request.abandon())

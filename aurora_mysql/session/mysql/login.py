@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.commands import CommandHandler
@@ -77,7 +77,7 @@ async def _open_session(
     try:
         _check_tls(connection)
         if server.settings.require_secure_transport and not (connection.secure or connection.is_unix_socket):
-            raise mysql_error(3159)
+            raise mysql_error(ER.SECURE_TRANSPORT_REQUIRED)
         user = await server.authenticator.login(connection, request, connection.scramble, connection.peer_host, host)
         expired = check_password_age(connection, user, request)
         if not server.connections.admits(user):
@@ -127,7 +127,7 @@ def _check_tls(connection: Channel) -> None:
     """Raise 1043 if the TLS policy forbids the connection. A router of an earlier release doesn't follow the policy."""
     context = connection.server.tls_context
     if connection.secure and context is not None and not context.policy.allows(*connection.tls_details):
-        raise mysql_error(1043)
+        raise mysql_error(ER.HANDSHAKE_ERROR)
 
 
 def _count_refusal(connection: Channel, error: MySQLError) -> None:
@@ -139,5 +139,5 @@ def _parse(connection: Channel, payload: bytes) -> LoginRequest:
     try:
         return parse_login(payload, constants.SERVER_CAPABILITIES)
     except MySQLError as exc:
-        _count_refusal(connection, mysql_error(1043))
-        raise mysql_error(1043) from exc
+        _count_refusal(connection, mysql_error(ER.HANDSHAKE_ERROR))
+        raise mysql_error(ER.HANDSHAKE_ERROR) from exc

@@ -20,7 +20,7 @@ from aurora_mysql.core.types import Departure, Effects, LinkOptions, NativeRecor
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.native_lookup import PARAMETERS_OFFSET, NativeLookup
 from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
@@ -374,10 +374,10 @@ class NativeSession:
         """Answer a statement whose lock wait has ended with an error, and roll its transaction back if MySQL would."""
         ctx = self._client.ctx
         ctx.warnings.clear()
-        if errno == 1213:
+        if errno == ER.LOCK_DEADLOCK:
             self._services.engine.locks.report_deadlock(expand_record(NativeRecord(*record)).sql)
         if ctx.transaction is not None and (
-            errno == 1213 or (errno == 1205 and rolls_back_on_timeout(self._services, ctx))
+            errno == ER.LOCK_DEADLOCK or (errno == ER.LOCK_WAIT_TIMEOUT and rolls_back_on_timeout(self._services, ctx))
         ):
             ctx.transaction.roll_back_without_waiting()
             ctx.transaction = None
@@ -413,7 +413,7 @@ class NativeSession:
         ctx.row_count = record.rows_affected if error is None else -1
         if isinstance(error, MySQLError):
             ctx.warn("Error", error.errno, error.message)
-        errno = 0 if error is None else error.errno if isinstance(error, MySQLError) else 1815
+        errno = 0 if error is None else error.errno if isinstance(error, MySQLError) else ER.INTERNAL_ERROR
         record = record._replace(age_s=latency_s, latency_s=latency_s)
         keep_last_statement(ctx, expand_record(record, errno))
         self._services.native_statistics.add_record(record, errno)

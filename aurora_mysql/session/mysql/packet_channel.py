@@ -16,7 +16,7 @@ import ssl
 from abc import ABC, abstractmethod
 
 from aurora_mysql.core._native import TlsSession
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.network.node_directory import is_local_peer
 from aurora_mysql.redo.direct_write import write_through
 from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
@@ -259,7 +259,7 @@ class PacketChannel(asyncio.Protocol, ABC):
             # With compression, clients derive the numbers of packets from those of frames, each in its own way.
             if buffer[3] != self._expected and self._compression is None:
                 self.sequence = buffer[3] + 1 & 0xFF
-                self.close(mysql_error(1156))
+                self.close(mysql_error(ER.NET_PACKETS_OUT_OF_ORDER))
                 return None
             end = 4 + length
             if len(buffer) < end:
@@ -287,7 +287,7 @@ class PacketChannel(asyncio.Protocol, ABC):
             self.close()
             return
         self.sequence = self._expected + 1 & 0xFF
-        self.close(mysql_error(1153))
+        self.close(mysql_error(ER.NET_PACKET_TOO_LARGE))
 
     async def receive(self) -> bytes:
         """Return the client's next packet during a login or command.

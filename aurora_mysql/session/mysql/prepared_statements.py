@@ -7,7 +7,7 @@ import weakref
 from collections.abc import Iterable, Sequence
 
 from aurora_mysql.core._native import StatementIdentity, read_plain_parameters
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.native_lookup import MANY_PARAMETERS
 from aurora_mysql.session.mysql.native_session import NativeSession, read_types
 from aurora_mysql.session.mysql.protocol import constants
@@ -29,7 +29,7 @@ _NATIVE_ROOM = 8
 #: The position of the bitmap of NULLs in COM_STMT_EXECUTE.
 _NULLS_OFFSET = 10
 #: The errors of KILL QUERY and of max_execution_time.
-_INTERRUPTIONS = (1317, 3024)
+_INTERRUPTIONS = (ER.QUERY_INTERRUPTED, ER.QUERY_TIMEOUT)
 
 
 #: The last id, and each statement's id, text and parameter types.
@@ -144,7 +144,7 @@ class PreparedStatements:
         statement_id = reader.uint(4)
         statement = self._statements.get(statement_id)
         if statement is None:
-            raise mysql_error(1243, statement_id, command)
+            raise mysql_error(ER.UNKNOWN_STMT_HANDLER, statement_id, command)
         return statement_id, statement
 
     # --- COM_STMT_PREPARE ---
@@ -155,10 +155,10 @@ class PreparedStatements:
         client.ctx.command = "Prepare"
         client.ctx.info = sql
         if client.password_expired:
-            raise mysql_error(1820)
+            raise mysql_error(ER.MUST_CHANGE_PASSWORD)
         limit = self._get_limit()
         if self._server.prepared_count >= limit:
-            raise mysql_error(1461, limit)
+            raise mysql_error(ER.MAX_PREPARED_STMT_COUNT_REACHED, limit)
         self._client.runner.start(self._prepare(sql))
 
     async def _prepare(self, sql: str) -> None:
@@ -215,7 +215,7 @@ class PreparedStatements:
         client = self._client
         client.ctx.command = "Execute"
         if client.password_expired:
-            raise mysql_error(1820)
+            raise mysql_error(ER.MUST_CHANGE_PASSWORD)
         reader = Reader(payload, 1)
         _, statement = self._get(reader, "mysqld_stmt_execute")
         client.ctx.info = statement.sql
@@ -284,7 +284,7 @@ class PreparedStatements:
         if not isinstance(result, ResultSet):
             if isinstance(result, LocalInfile):
                 await result.abandon()
-                raise mysql_error(1295)
+                raise mysql_error(ER.UNSUPPORTED_PS)
             self._responses.try_send(result)
             return
         statement.cursor = result
@@ -302,7 +302,7 @@ class PreparedStatements:
         try:
             async for batch in result.rows:
                 if self._client.ctx.kill_query:
-                    raise mysql_error(1317)
+                    raise mysql_error(ER.QUERY_INTERRUPTED)
                 rows.extend(batch)
         finally:
             await close(result.rows)
@@ -317,7 +317,7 @@ class PreparedStatements:
         count = reader.uint(4)
         cursor = statement.cursor
         if cursor is None or not isinstance(cursor.rows, Sequence):
-            raise mysql_error(1421, statement_id)
+            raise mysql_error(ER.STMT_HAS_NO_OPEN_CURSOR, statement_id)
         rows = cursor.rows[statement.fetched : statement.fetched + count]
         statement.fetched += len(rows)
         done = statement.fetched >= len(cursor.rows)
@@ -348,11 +348,11 @@ class PreparedStatements:
         index = reader.uint(2)
         data = reader.rest()
         if index >= statement.param_count:
-            statement.error = mysql_error(1210, "mysqld_stmt_send_long_data")
+            statement.error = mysql_error(ER.WRONG_ARGUMENTS, "mysqld_stmt_send_long_data")
             return
         if statement.long_data_bytes + len(data) > self._connection.max_packet_bytes:
             statement.error = MySQLError(
-                1105,
+                ER.UNKNOWN_ERROR,
                 "HY000",
                 "Parameter of prepared statement which is set through mysql_send_long_data() is longer than "
                 "'max_allowed_packet' bytes",

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.executor_api import ExecutorLike
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.settings import ServerOptions
@@ -69,7 +69,7 @@ class ConnectionRegistry:
         """Register a new connection, or return the error to reject it with."""
         self._services.status["Connections"] += 1
         if is_draining:
-            return mysql_error(1053)
+            return mysql_error(ER.SERVER_SHUTDOWN)
         if len(self.sessions) > self.get_session_limit():
             return self.refuse_over_limit()
         self.half_open[connection] = None
@@ -109,7 +109,7 @@ class ConnectionRegistry:
     def refuse_over_limit(self) -> MySQLError:
         """Count a connection that exceeds max_connections, and return its error."""
         self._services.status["Connection_errors_max_connections"] += 1
-        return mysql_error(1040)
+        return mysql_error(ER.CON_COUNT_ERROR)
 
     def compute_login_deadline_s(self, opened_s: float, waiting_since_s: float) -> float:
         """Return when a login expires. connect_timeout limits each wait for the client, as in MySQL."""
@@ -143,7 +143,7 @@ class ConnectionRegistry:
             if connection.busy or connection.handler is None or now_s - connection.idle_since_s < 1.0:
                 continue
             if now_s - connection.idle_since_s > connection.get_idle_timeout_s():
-                connection.disconnect(mysql_error(4031))
+                connection.disconnect(mysql_error(ER.CLIENT_INTERACTION_TIMEOUT))
 
     def _get_write_timeout_s(self, connection: Connection) -> float:
         variables = {} if connection.handler is None else connection.handler.client.ctx.variables

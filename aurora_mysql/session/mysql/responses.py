@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.local_infile import receive_infile
 from aurora_mysql.session.mysql.protocol import constants, server_packets
@@ -62,7 +62,7 @@ class ResponseWriter:
         """Send the results with a lookahead of one, because each must say whether another follows."""
         result = await anext(results, None)
         if result is None:
-            raise mysql_error(1065)
+            raise mysql_error(ER.EMPTY_QUERY)
         while result is not None:
             if isinstance(result, LocalInfile):
                 result = await self._receive_infile(result)
@@ -220,7 +220,7 @@ class ResponseWriter:
 
     async def _send_packets(self, result: ResultSet | EncodedResult, rows: EncodedRows, out: list[Buffer]) -> None:
         if self.client.ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         connection = self._connection
         connection.sequence = self._get_encoder(result).encoded_rows(rows, connection.sequence, out)
         if self.client.ctx.running is not None:
@@ -249,7 +249,7 @@ class ResponseWriter:
             if time_slice.is_over():
                 await time_slice.yield_now()
             if self.client.ctx.kill_query:
-                raise mysql_error(1317)
+                raise mysql_error(ER.QUERY_INTERRUPTED)
             self._encode(result, rows[start : start + step], out, binary=binary)
             size += len(out[-1])
             if size >= CHUNK_BYTES:

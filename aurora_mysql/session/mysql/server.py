@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.network.listeners import Listeners
 from aurora_mysql.session.admission import AdmissionControl
@@ -208,11 +208,11 @@ class SqlServer:
         self.listeners.clear()
         await asyncio.sleep(0)
         for connection in () if self.is_transferring else list(self.connections.half_open):
-            connection.disconnect(mysql_error(1053))
+            connection.disconnect(mysql_error(ER.SERVER_SHUTDOWN))
         deadline_s = self.loop.time() + timeout_s
         while self.client_count:
             for other in [other for other in self.connections.other_sessions.values() if other.is_idle]:
-                other.disconnect(mysql_error(1053))
+                other.disconnect(mysql_error(ER.SERVER_SHUTDOWN))
             for connection in list(self.connections.sessions.values()):
                 if connection.handler is not None and connection.handler.client.ctx.command in DUMP_COMMANDS.values():
                     connection.disconnect()  # the command never ends, and the replica reconnects
@@ -221,7 +221,7 @@ class SqlServer:
             if not self.client_count or self.loop.time() >= deadline_s:
                 break
             await asyncio.sleep(0.02)
-        self.close_sessions(error=mysql_error(1053))
+        self.close_sessions(error=mysql_error(ER.SERVER_SHUTDOWN))
         await self._wait_for_sessions(max(1.0, timeout_s))
         if self._timeout_timer is not None:
             self._timeout_timer.cancel()
@@ -243,9 +243,9 @@ class SqlServer:
         if self.relays is not None and (relay := connection.try_transfer(command)) is not None:
             self.relays.append(self.loop.create_task(relay))
         elif command is None:
-            connection.disconnect(mysql_error(1053))
+            connection.disconnect(mysql_error(ER.SERVER_SHUTDOWN))
         else:
-            connection.close(mysql_error(1053))
+            connection.close(mysql_error(ER.SERVER_SHUTDOWN))
         return True
 
     async def _wait_for_sessions(self, timeout_s: float) -> None:

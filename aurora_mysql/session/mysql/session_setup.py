@@ -6,7 +6,7 @@ import ipaddress
 from functools import lru_cache
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.charsets import charset_of_collation
@@ -33,7 +33,7 @@ def check_password_age(connection: Channel, user: User, request: LoginRequest) -
     """
     has_expired = connection.server.services.logins.has_password_expired(user)
     if has_expired and not request.capabilities & constants.CLIENT_CAN_HANDLE_EXPIRED_PASSWORDS:
-        raise mysql_error(1862)
+        raise mysql_error(ER.MUST_CHANGE_PASSWORD_LOGIN)
     return has_expired
 
 
@@ -49,7 +49,7 @@ def check_account_limits(connection: Channel, user: User) -> None:
 def report_failed_login(connection: Channel, request: LoginRequest | None, error: Exception | None) -> None:
     """Tell the logs about a login that failed with `error`. A login that broke off is reported as error 1158."""
     user, database = ("", "") if request is None else (request.user, request.database)
-    errno = error.errno if isinstance(error, MySQLError) else 1158
+    errno = error.errno if isinstance(error, MySQLError) else ER.NET_READ_ERROR
     connection.server.services.connection_events.report_failed_login(
         connection.connection_id, user, display_host(connection.peer_host), database, errno
     )

@@ -15,7 +15,7 @@ from typing import NotRequired, TypedDict
 
 import msgpack
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.client import Client
@@ -154,12 +154,12 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     # The previous release sends the raw token. Only an instance started by an upgrade accepts that.
     is_legacy = server.follows_upgrade() and hmac.compare_digest(payload, RESUME + token.encode())
     if not (token and connection.is_from_cluster and (is_verified or is_legacy)):
-        raise mysql_error(1043)
+        raise mysql_error(ER.HANDSHAKE_ERROR)
     connection.max_packet_bytes = MAX_FRAME
     connection.send(server_packets.PLAIN_OK)
     data = await connection.receive()
     if is_verified and hashlib.sha256(data).digest() != digest:
-        raise mysql_error(1043)
+        raise mysql_error(ER.HANDSHAKE_ERROR)
     session: TransferredSession = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
     ctx = _restore_context(connection, session)
     for name, collation in session.get("collations", {}).items():
@@ -205,9 +205,9 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
     name, host = session["account"]
     user = server.services.engine.catalog.users.get((name, host))
     if user is None:
-        raise mysql_error(1045, name, host, "NO")
+        raise mysql_error(ER.ACCESS_DENIED_ERROR, name, host, "NO")
     if not server.connections.admits(user):
-        raise mysql_error(1040)
+        raise mysql_error(ER.CON_COUNT_ERROR)
     # Keep the connection id, because the client uses it in KILL.
     if server.services.processes.is_free(session["id"]):
         connection.connection_id = session["id"]

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 
 from aurora_mysql.core._native import SharedState, StateCopy, is_query
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.mysql.packet_channel import PacketChannel
 from aurora_mysql.session.routing import commands
@@ -119,7 +119,7 @@ class Forwarder:
         try:
             runs_here = task.result() and not connection.is_closed
         except MySQLError as error:
-            self._status["Aurora_fwd_replica_errors_session_limit"] += error.errno == 1040
+            self._status["Aurora_fwd_replica_errors_session_limit"] += error.errno == ER.CON_COUNT_ERROR
             if payload[0] != commands.LONG_DATA:
                 connection.send_error(error)
         except ConnectionError:

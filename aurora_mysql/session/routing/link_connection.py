@@ -12,7 +12,7 @@ from typing import TypeVar, cast
 
 from aurora_mysql.core._native import Session
 from aurora_mysql.core.types import Departure, LinkOptions
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.direct_write import write_through
 from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
 from aurora_mysql.session.mysql.command_runner import CommandRunner
@@ -128,7 +128,7 @@ class LinkConnection(Connection):
             handler = create_copy(self, state[IDENTITY] or b"", keeps_id=not is_forwarded)
             check_online(self._services, handler.client.ctx)
         except MySQLError as error:
-            if is_forwarded and error.errno == 1040:
+            if is_forwarded and error.errno == ER.CON_COUNT_ERROR:
                 self._status["Aurora_fwd_writer_errors_session_limit"] += 1
             self.send_frame(encode_message(link.REFUSED, link.Refusal(error.errno, error.sqlstate, error.message)))
             self.close()

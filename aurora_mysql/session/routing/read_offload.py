@@ -22,7 +22,7 @@ from aurora_mysql.catalog.column_conversion import parse_time_zone
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.queries import EncodedStream, query_encoded
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.session.routing.link_protocol import Refusal
 from aurora_mysql.sql.context.read_offload import ReadRequest
@@ -255,19 +255,19 @@ class _RemoteQuery:
                 reply = await self._read_reply(reader)
         except _CONNECTION_ERRORS:
             self._raise_if_killed()
-            raise mysql_error(1158) from None
+            raise mysql_error(ER.NET_READ_ERROR) from None
         if reply is None:
-            raise mysql_error(1158)
+            raise mysql_error(ER.NET_READ_ERROR)
         return reply[1] if reply[0] == ROWS else None
 
     def _raise_if_killed(self) -> None:
         if self._ctx.kill_query:
-            raise mysql_error(1317) from None
+            raise mysql_error(ER.QUERY_INTERRUPTED) from None
 
     async def _read_reply(self, reader: asyncio.StreamReader) -> tuple[int, EncodedRows] | None:
         """Read a ROWS or DONE frame, or return None for NOT_NOW. Re-raises the query's error from the reader."""
         if self._ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         kind, body = await read_frame(reader, limit_bytes=_MAX_FRAME_BYTES)
         if kind == ROWS:
             bounds, data = _Rows(*body)

@@ -10,7 +10,7 @@ from typing import Protocol, cast
 
 from aurora_mysql.core._native import SharedState, is_worth_reader
 from aurora_mysql.core.types import RelayDeparture, RelayOptions
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.mysql.channel_types import Phase
@@ -155,7 +155,7 @@ class RoutedSession(PacketChannel):
 
     def _handle_command(self, payload: bytes) -> None:
         if not payload:
-            self.send_error(mysql_error(1047))
+            self.send_error(mysql_error(ER.UNKNOWN_COM_ERROR))
             self._expected = 0
         elif payload[0] == commands.QUIT:
             self.close()

@@ -7,7 +7,7 @@ import logging
 import resource
 from collections import Counter, OrderedDict
 
-from aurora_mysql.errors import ConfigError, MySQLError, mysql_error
+from aurora_mysql.errors import ER, ConfigError, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.network.listeners import Listeners
 from aurora_mysql.session.routing.reader_choice import ReaderChoice
@@ -92,7 +92,7 @@ class Router:
         for session in [*self._logging_in, *self._sessions]:
             session.leave_relay()
             session.sequence = 0
-            session.close(None if session.busy else mysql_error(1053))
+            session.close(None if session.busy else mysql_error(ER.SERVER_SHUTDOWN))
 
     def set_routes(self, routes: Routes) -> None:
         for session in list(self._sessions):
@@ -119,7 +119,7 @@ class Router:
     def session_opened(self, session: RoutedSession) -> MySQLError | None:
         """Register a new client, or return the error to refuse it with. The writer applies max_connections."""
         if len(self._sessions) >= self._max_sessions:
-            return mysql_error(1040)
+            return mysql_error(ER.CON_COUNT_ERROR)
         if not self.may_lend and self.relays:
             self.relays.take_back_oldest()
         self._logging_in[session] = None
@@ -173,4 +173,4 @@ class Router:
             elif not session.busy and now_s - session.idle_since_s > session.wait_timeout_s:
                 session.leave_relay()
                 session.sequence = 0
-                session.close(mysql_error(4031))
+                session.close(mysql_error(ER.CLIENT_INTERACTION_TIMEOUT))

@@ -8,7 +8,7 @@ from typing import Any, Final, TypedDict, TypeVar
 
 import msgpack
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.client import Client
@@ -272,12 +272,12 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
     fields: _Identity = _unpack(identity)
     user = server.services.engine.catalog.users.get(fields["account"])
     if user is None:
-        raise mysql_error(1045, *fields["account"], "NO")
+        raise mysql_error(ER.ACCESS_DENIED_ERROR, *fields["account"], "NO")
     if not server.connections.admits(user):
-        raise mysql_error(1040)
+        raise mysql_error(ER.CON_COUNT_ERROR)
     if keeps_id:
         if server.services.processes.get(fields["id"]) is not None:
-            raise mysql_error(1053)
+            raise mysql_error(ER.SERVER_SHUTDOWN)
         connection.connection_id = fields["id"]
     ctx = SessionContext(
         connection.connection_id,

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 from aurora_mysql.core._native import ends_lost_transaction, may_commit
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.session.routing import commands
 from aurora_mysql.session.routing import link_protocol as protocol
 from aurora_mysql.session.routing.link import Front, Link
@@ -20,7 +20,9 @@ _MAX_FAILURES = 2
 
 
 def make_no_writer_error() -> MySQLError:
-    return MySQLError(1836, "HY000", f"Running in read-only mode: no writer was available for {WRITER_WAIT_S:g} s")
+    return MySQLError(
+        ER.READ_ONLY_MODE, "HY000", f"Running in read-only mode: no writer was available for {WRITER_WAIT_S:g} s"
+    )
 
 
 def make_lost_transaction_error(*, is_forwarded: bool = False) -> MySQLError:
@@ -30,17 +32,23 @@ def make_lost_transaction_error(*, is_forwarded: bool = False) -> MySQLError:
         if is_forwarded
         else "its instance is gone"
     )
-    return MySQLError(1213, "40001", f"The transaction was rolled back because {cause}; try restarting transaction")
+    return MySQLError(
+        ER.LOCK_DEADLOCK, "40001", f"The transaction was rolled back because {cause}; try restarting transaction"
+    )
 
 
 def make_unknown_outcome_error() -> MySQLError:
     return MySQLError(
-        1180, "08007", "The writer was lost while it ran the statement, which may or may not be committed"
+        ER.ERROR_DURING_COMMIT,
+        "08007",
+        "The writer was lost while it ran the statement, which may or may not be committed",
     )
 
 
 def make_lost_resources_error() -> MySQLError:
-    return MySQLError(1152, "08S01", "Aborted connection: its temporary tables or locks were lost with the writer")
+    return MySQLError(
+        ER.ABORTING_CONNECTION, "08S01", "Aborted connection: its temporary tables or locks were lost with the writer"
+    )
 
 
 class WriterSession:
@@ -134,7 +142,7 @@ class WriterSession:
             if await link.open(is_forwarded=self._is_forwarded) == protocol.DONE:
                 self._adopt_opened(link)
         except MySQLError as error:
-            if error.errno != 1053:  # the instance is shutting down, or is still closing an earlier copy
+            if error.errno != ER.SERVER_SHUTDOWN:  # the instance is shutting down, or is still closing an earlier copy
                 raise
         return self.link
 

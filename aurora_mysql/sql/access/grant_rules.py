@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level
 from aurora_mysql.catalog.model import Catalog
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
 from aurora_mysql.sql.access.privileges import (
     ALL,
@@ -61,7 +61,7 @@ def is_system_session(catalog: Catalog, ctx: SessionContext) -> bool:
 def check_system_accounts(catalog: Catalog, ctx: SessionContext, accounts: Iterable[Account]) -> None:
     """Raise 1227 if one of `accounts` has SYSTEM_USER and the session does not."""
     if not is_system_session(catalog, ctx) and any(is_system_account(catalog, account) for account in accounts):
-        raise mysql_error(1227, SYSTEM_USER)
+        raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, SYSTEM_USER)
 
 
 def check_system_definer(catalog: Catalog, ctx: SessionContext, definer: str) -> None:
@@ -81,9 +81,11 @@ def check_definers(catalog: Catalog, ctx: SessionContext, operation: str, accoun
     affected = [(named[definer], kind) for definer, kind in dict.fromkeys(definers) if definer in named]
     if affected and not has_privilege(catalog, accounts_of(catalog, ctx), "SET_USER_ID", "", ""):
         account, kind = affected[0]
-        raise mysql_error(4006, operation, *account, kind)
+        raise mysql_error(ER.CANNOT_USER_REFERENCED_AS_DEFINER, operation, *account, kind)
     for account, kind in affected:
-        ctx.warn("Warning", 4005, mysql_error(4005, *account, kind).message)
+        ctx.warn(
+            "Warning", ER.USER_REFERENCED_AS_DEFINER, mysql_error(ER.USER_REFERENCED_AS_DEFINER, *account, kind).message
+        )
 
 
 # -- grant option --
@@ -132,7 +134,7 @@ def check_grant_option(
     dynamic = names & DYNAMIC_PRIVILEGES
     ungrantable = dynamic - frozenset[str]().union(*map(grantable_privileges, grants))
     if ungrantable and not (option and "UPDATE" in held and _has_no_grantor(catalog, ungrantable)):
-        raise mysql_error(1227, "GRANT OPTION")
+        raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "GRANT OPTION")
     if names and names == dynamic and not requested.columns:
         return
     missing = sorted(names - dynamic - held) or ([] if option else ["GRANT"])
@@ -142,7 +144,9 @@ def check_grant_option(
     for name, column in sorted(requested.columns):
         if name not in held and (name, column.lower()) not in column_grants:
             if any(other == name for other, _ in column_grants):
-                raise mysql_error(1143, name, ctx.user.user, ctx.login_host or ctx.user.host, column, table)
+                raise mysql_error(
+                    ER.COLUMNACCESS_DENIED_ERROR, name, ctx.user.user, ctx.login_host or ctx.user.host, column, table
+                )
             raise _access_denied_error(ctx, name, database, table)
 
 
@@ -150,7 +154,11 @@ def _access_denied_error(ctx: SessionContext, privilege: str, database: str, tab
     user, host = ctx.user.user, ctx.login_host or ctx.user.host
     routine = parse_routine_level(table)
     if routine is not None:
-        return mysql_error(1370, privilege.lower(), user, host, f"{database}.{routine[1]}")
+        return mysql_error(ER.PROCACCESS_DENIED_ERROR, privilege.lower(), user, host, f"{database}.{routine[1]}")
     if table:
-        return mysql_error(1142, privilege, user, host, table)
-    return mysql_error(1044, user, host, database) if database else mysql_error(1045, user, host, "YES")
+        return mysql_error(ER.TABLEACCESS_DENIED_ERROR, privilege, user, host, table)
+    return (
+        mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
+        if database
+        else mysql_error(ER.ACCESS_DENIED_ERROR, user, host, "YES")
+    )

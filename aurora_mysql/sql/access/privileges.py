@@ -9,7 +9,7 @@ from functools import lru_cache
 
 from aurora_mysql.catalog.accounts import Grant, User, parse_routine_level
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.required_privileges import (
     INVOKER,
     STARRED,
@@ -237,18 +237,18 @@ def check_required(catalog: Catalog, ctx: SessionContext, needs: Iterable[Contex
     """
     user = ctx.user
     if (user.user, user.host) not in catalog.users and user is not INTERNAL_USER:
-        raise mysql_error(1045, user.user, user.host, "YES")
+        raise mysql_error(ER.ACCESS_DENIED_ERROR, user.user, user.host, "YES")
     own = accounts_of(catalog, ctx)
     for need in needs:
         definer = need.security_ctx.account
         if definer is not None and definer not in catalog.users:
             if need.security_ctx.view is None or has_privilege(catalog, own, "SUPER", "", ""):
-                raise mysql_error(1449, *definer)
-            raise mysql_error(1045, user.user, ctx.login_host or user.host, "YES")
+                raise mysql_error(ER.NO_SUCH_USER, *definer)
+            raise mysql_error(ER.ACCESS_DENIED_ERROR, user.user, ctx.login_host or user.host, "YES")
         accounts = own if definer is None else _accounts_of_definer(catalog, definer)
         error = _find_privilege_error(catalog, ctx, accounts, need)
         if error is not None:
-            raise error if need.security_ctx.view is None else mysql_error(1356, *need.security_ctx.view)
+            raise error if need.security_ctx.view is None else mysql_error(ER.VIEW_INVALID, *need.security_ctx.view)
 
 
 def check_explain(catalog: Catalog, ctx: SessionContext, needs: RequiredPrivileges) -> None:
@@ -260,7 +260,7 @@ def check_explain(catalog: Catalog, ctx: SessionContext, needs: RequiredPrivileg
         tables = [one for one in need.privileges if parse_routine_level(one[2]) is None]
         for one in (("SHOW VIEW", *need.security_ctx.view), *tables):
             if not has_privilege(catalog, accounts, *one) and not privileged_columns(catalog, accounts, *one):
-                raise mysql_error(1345)
+                raise mysql_error(ER.VIEW_NO_EXPLAIN)
 
 
 @contextmanager
@@ -270,7 +270,7 @@ def mask_planning_errors(catalog: Catalog, ctx: SessionContext, needs: RequiredP
     try:
         yield
     except MySQLError as error:
-        if error.errno != 1064:
+        if error.errno != ER.PARSE_ERROR:
             check_required(catalog, ctx, needs.collect())
         raise
 
@@ -298,28 +298,34 @@ def _find_privilege_error(
     for need in sorted(needs.privileges | needs.columns.keys(), key=lambda need: _order(need, needs)):
         privilege, database, table = need
         if database == INTERNAL_DATABASE:
-            return mysql_error(1044, user, host, database)
+            return mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
         if has_privilege(catalog, accounts, *need):
             continue
         routine = parse_routine_level(table)
         if routine is not None:
-            return column_error or mysql_error(1370, privilege.lower(), user, host, f"{database}.{routine[1]}")
+            return column_error or mysql_error(
+                ER.PROCACCESS_DENIED_ERROR, privilege.lower(), user, host, f"{database}.{routine[1]}"
+            )
         # A foreign key needs REFERENCES on the whole parent table; column-level grants are not honoured yet.
         granted_columns = privileged_columns(catalog, accounts, *need) if table and privilege != "REFERENCES" else set()
         names = needs.columns.get(need, _NONE)
         missing = sorted(name for name in names - {STARRED} if name.lower() not in granted_columns)
         label = "ANY" if "|" in privilege else privilege
         if (table and not granted_columns and need in needs.privileges) or (missing and STARRED in names):
-            return mysql_error(1142, label, user, host, table)
+            return mysql_error(ER.TABLEACCESS_DENIED_ERROR, label, user, host, table)
         if missing:
-            column_error = column_error or mysql_error(1143, label, user, host, missing[0], table)
+            column_error = column_error or mysql_error(
+                ER.COLUMNACCESS_DENIED_ERROR, label, user, host, missing[0], table
+            )
         if table:
             continue
         if database and privilege not in DATABASE_PRIVILEGES:
-            return mysql_error(1045, user, host, "YES")  # it does not exist at the database level
+            return mysql_error(ER.ACCESS_DENIED_ERROR, user, host, "YES")  # it does not exist at the database level
         if database:
-            return mysql_error(1044, user, host, database)
-        return mysql_error(1227, "SUPER or " + privilege if privilege.endswith("_ADMIN") else privilege)
+            return mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
+        return mysql_error(
+            ER.SPECIFIC_ACCESS_DENIED_ERROR, "SUPER or " + privilege if privilege.endswith("_ADMIN") else privilege
+        )
     return column_error
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER, accounts_of, expand_roles, has_privilege
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -43,19 +43,19 @@ class ServerModes:
         if not isinstance(ctx, SessionContext) or ctx.user is INTERNAL_USER or not ctx.connection_id:
             return
         if self._stops_administrators:
-            raise mysql_error(1290, "--super-read-only")
+            raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--super-read-only")
         catalog = self._services.engine.catalog
         identity = (ctx.user.user, ctx.user.host, ctx.roles, catalog.version, self._services.variables.version)
         if identity != self._exempt:
             if not has_privilege(catalog, accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", ""):
-                raise mysql_error(1290, "--read-only")
+                raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--read-only")
             self._exempt = identity
 
 
 def check_online(services: InstanceServices, ctx: SessionContext) -> None:
     """Raise 3032 if offline_mode keeps a new session out."""
     if services.logins.is_offline and not _may_stay_connected(services.engine.catalog, ctx):
-        raise mysql_error(3032)
+        raise mysql_error(ER.SERVER_OFFLINE_MODE)
 
 
 def _may_stay_connected(catalog: Catalog, ctx: SessionContext) -> bool:

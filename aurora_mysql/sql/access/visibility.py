@@ -7,7 +7,7 @@ from collections.abc import Callable
 from aurora_mysql.catalog.accounts import Grant, routine_level
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, View
 from aurora_mysql.catalog.stored_programs import Routine
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import (
     DATABASE_PRIVILEGES,
     TABLE_PRIVILEGES,
@@ -152,4 +152,4 @@ def can_see_sessions(catalog: Catalog, ctx: SessionContext) -> bool:
 def check_can_see_sessions(catalog: Catalog, ctx: SessionContext) -> None:
     """Raise 1227 unless the session may see other users' sessions."""
     if not can_see_sessions(catalog, ctx):
-        raise mysql_error(1227, "PROCESS")
+        raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "PROCESS")

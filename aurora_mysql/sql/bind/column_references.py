@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
 from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
 from aurora_mysql.sql.bind.functions.calls import bind_call
@@ -35,7 +35,7 @@ def _is_listed(column: RelationColumn, scope: Scope) -> bool:
 @binds(exp.Column)
 def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
     if isinstance(node.this, exp.Star):
-        raise mysql_error(1064, "*", 1)
+        raise mysql_error(ER.PARSE_ERROR, "*", 1)
     context, name, table = binder.context, node.name, node.table
     if is_bare_call(node) or (is_bare_word(node) and find_column(context, node, scope) is None):
         return bind_call(binder, FUNCTIONS[name.lower()], [])
@@ -45,7 +45,9 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
             return _read_alias(name, scope)
         named = named_part(scope.items[name.lower()]) if name.lower() in scope.items else None
         if not isinstance(named, exp.Column) or scope.find(named.name, named.table, named.db) is not column:
-            context.plan_ctx.ctx.warn("Warning", 1052, mysql_error(1052, name, scope.clause).message)
+            context.plan_ctx.ctx.warn(
+                "Warning", ER.NON_UNIQ_ERROR, mysql_error(ER.NON_UNIQ_ERROR, name, scope.clause).message
+            )
     resolved = find_column(context, node, scope) or _find_derived_column(binder, node, scope)
     if resolved is None:
         if not table and name.lower() in scope.aliases:
@@ -56,7 +58,7 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
             if table.lower() in ("", relation.alias.lower()):
                 # A user without the privilege must not learn which columns exist.
                 record_column_read(context.plan_ctx, relation, name, clause=scope.clause)
-        raise mysql_error(1054, display_name(node), scope.clause)
+        raise mysql_error(ER.BAD_FIELD_ERROR, display_name(node), scope.clause)
     column, owner = resolved
     # HAVING sees its own query's columns only if that selects them or groups by them.
     is_hidden = scope.alias_first and scope.group is not None and not (scope.aggregate_depth or scope.barrier)
@@ -77,7 +79,7 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
 
 def _read_alias(name: str, scope: Scope) -> BoundExpr:
     if scope.clause == "having clause" and name.lower() in scope.items and contains_window(scope.items[name.lower()]):
-        raise mysql_error(3594, name)
+        raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name)
     return scope.aliases[name.lower()]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms.dates import to_local
 from aurora_mysql.sql.bound_tree import tree
@@ -19,7 +19,7 @@ _PLACEHOLDER = re.compile("\x01(\\d+|[WDS])\x01|\x02\\d+\x02")
 def bind_column(context: BindContext, column: RelationColumn) -> BoundExpr:
     """Return the value of a column as the session sees it."""
     if column.column is not None and _PLACEHOLDER.search(column.name):
-        raise mysql_error(1166, column.name)
+        raise mysql_error(ER.WRONG_COLUMN_NAME, column.name)
     value: tree.Expr = _make_reference(column)
     if column.is_padded(context.settings):
         value = tree.Unsupported(column.type)

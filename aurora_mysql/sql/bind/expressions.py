@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind import column_references  # noqa: F401
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.builtins import bind_call, bind_function
@@ -79,7 +79,7 @@ class ExpressionBinder:
         self._literal_count += e.has_literals
         e.has_literals = self._literal_count > literal_count
         if e.operation in _NUMERIC_OPERATIONS and any(arg.type.is_geometry for arg in e.args):
-            self.context.warn_extension(mysql_error(1210, _SYMBOLS.get(e.operation, e.operation)))
+            self.context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, _SYMBOLS.get(e.operation, e.operation)))
         may_mix = (self.context.may_mix_strings or e.type.conflict) and len(e.args) > 1
         if may_mix and (error := find_refused_mix(e, self.context.settings.character_set_connection)):
             self.context.warn_extension(error)
@@ -153,13 +153,13 @@ def _bind_sum(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
 
 @binds(exp.Tuple)
 def _refuse_row(*_: object) -> BoundExpr:
-    raise mysql_error(1241, 1)
+    raise mysql_error(ER.OPERAND_COLUMNS, 1)
 
 
 @binds(exp.Interval)
 def _bind_interval_call(binder: Binder, node: exp.Interval, scope: Scope) -> BoundExpr:
     if not isinstance(node.this, exp.Tuple):
-        raise mysql_error(1064, "INTERVAL", 1)
+        raise mysql_error(ER.PARSE_ERROR, "INTERVAL", 1)
     return bind_call(binder, FUNCTIONS["interval"], [binder.bind(item, scope) for item in node.this.expressions])
 
 
@@ -171,7 +171,7 @@ def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bound
     if (function := find_function(node)) is not None:
         return bind_function(binder, function, node, scope)
     if name == "row" and len(node.expressions) > 1:
-        raise mysql_error(1241, 1)
+        raise mysql_error(ER.OPERAND_COLUMNS, 1)
     if name == "exists" and len(node.expressions) == 1:
         # The parser takes EXISTS for a call when a set operation begins with a parenthesis.
         return bind_exists(binder, node.expressions[0], scope)

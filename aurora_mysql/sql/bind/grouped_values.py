@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
@@ -81,12 +81,17 @@ def _make_ungrouped_error(column: RelationColumn, owner: Scope, group: Grouping,
     table = () if column.relation is None else (column.relation.database, column.relation.alias)
     full_name, number = ".".join(filter(None, (*table, column.name))), owner.item_number or 1
     if group.order_number:
-        return mysql_error(3029, group.order_number)
+        return mysql_error(ER.AGGREGATE_ORDER_NON_AGG_QUERY, group.order_number)
     if group.implicit:
-        return mysql_error(1140, number, full_name)
+        return mysql_error(ER.MIX_OF_GROUP_FUNC_AND_FIELDS, number, full_name)
     if owner.clause == "having clause":
-        return mysql_error(1054, column.name if node is None else display_name(node), owner.clause)
-    return mysql_error(1055, number, "ORDER BY clause" if owner.clause == "order clause" else "SELECT list", full_name)
+        return mysql_error(ER.BAD_FIELD_ERROR, column.name if node is None else display_name(node), owner.clause)
+    return mysql_error(
+        ER.WRONG_FIELD_WITH_GROUP,
+        number,
+        "ORDER BY clause" if owner.clause == "order clause" else "SELECT list",
+        full_name,
+    )
 
 
 def list_key_values(scope: Scope) -> list[BoundExpr]:

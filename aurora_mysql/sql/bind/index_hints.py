@@ -5,7 +5,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.tree import NO_HINTS, IndexHints
 from aurora_mysql.sql.context.plan import PlanContext
 
@@ -25,12 +25,12 @@ def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | Non
                 hint.parent
                 and (hint.parent.text("db") or plan_ctx.database, hint.parent.name) in plan_ctx.catalog.views
             ):
-                errors = (mysql_error(1176, name.name, hint.parent.name) for name in hint.expressions)
+                errors = (mysql_error(ER.KEY_DOES_NOT_EXITS, name.name, hint.parent.name) for name in hint.expressions)
                 plan_ctx.hint_warnings += tuple((error.errno, error.message) for error in errors)
             continue
         for name in hint.expressions:
             if not any(index.name.lower().startswith(name.name.lower()) for index in table.indexes):
-                return mysql_error(1176, name.name, table.name)
+                return mysql_error(ER.KEY_DOES_NOT_EXITS, name.name, table.name)
     return None
 
 

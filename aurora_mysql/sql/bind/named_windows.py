@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope
 
@@ -15,7 +15,7 @@ def define_windows(context: BindContext, node: exp.Select, scope: Scope) -> None
     """Add the named windows to `scope`. A mistake in one is only a warning until a function uses the window."""
     for window in node.args.get("windows") or ():
         if window.name.lower() in scope.windows:
-            context.warn_extension(mysql_error(3591, window.name))
+            context.warn_extension(mysql_error(ER.WINDOW_DUPLICATE_NAME, window.name))
         scope.windows[window.name.lower()] = window
     for window in scope.windows.values():
         try:
@@ -32,17 +32,17 @@ def resolve_window(
     is_extended, seen = bool(partition or order or frame) or label != UNNAMED, set[str]()
     while (alias := node.args.get("alias")) is not None:
         if (name := alias.name.lower()) not in scope.windows:
-            raise mysql_error(3579, alias.name)
+            raise mysql_error(ER.WINDOW_NO_SUCH_WINDOW, alias.name)
         if name in seen:
-            raise mysql_error(3580)
+            raise mysql_error(ER.WINDOW_CIRCULARITY_IN_WINDOW_GRAPH)
         seen.add(name)
         node = scope.windows[name]
         if partition:
-            context.warn_extension(mysql_error(3581))
+            context.warn_extension(mysql_error(ER.WINDOW_NO_CHILD_PARTITIONING))
         if is_extended and node.args.get("spec"):
-            context.warn_extension(mysql_error(3582, alias.name))
+            context.warn_extension(mysql_error(ER.WINDOW_NO_INHERIT_FRAME, alias.name))
         if is_extended and order and node.args.get("order"):
-            context.warn_extension(mysql_error(3583, label, alias.name))
+            context.warn_extension(mysql_error(ER.WINDOW_NO_REDEFINE_ORDER_BY, label, alias.name))
         partition = partition or node.args.get("partition_by")
         order, frame = order or node.args.get("order"), frame or node.args.get("spec")
     return partition or [], [] if order is None else order.expressions, frame

@@ -8,7 +8,7 @@ from typing import Any, cast
 from sqlglot import exp
 
 from aurora_mysql.catalog.type_names import INTEGER_BITS
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.column_names import unparenthesized_name
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope, record_column_read
@@ -75,5 +75,5 @@ def position_of(context: BindContext, node: exp.Expression, count: int, clause: 
     context.pin_literals(node)
     number = int(node.this)
     if not 1 <= number <= count:
-        raise mysql_error(1054, node.this, clause)
+        raise mysql_error(ER.BAD_FIELD_ERROR, node.this, clause)
     return number - 1

@@ -11,6 +11,7 @@ from itertools import pairwise, product
 
 from sqlglot import exp
 
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.bind.index_hints import INDEX_RULES, find_table
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.hints import COMMENT, FIXED_ORDER, INDEX_PURPOSES, PlanHint, parse_plan_hints
@@ -64,7 +65,9 @@ class _Resolver:
         purpose = INDEX_PURPOSES.get(hint.name.removeprefix("NO_"))
         name = hint.block or ("" if purpose is None else hint.references[0][1])
         if (block := self.blocks.get(name.lower()) if name else own) is None:
-            self.warnings.append((3127, f"Query block name `{name}` is not found for {hint.name} hint"))
+            self.warnings.append(
+                (ER.WARN_UNKNOWN_QB_NAME, f"Query block name `{name}` is not found for {hint.name} hint")
+            )
         elif purpose is not None:
             self._add_indexes(hint, block, purpose)
         elif hint.name != "QB_NAME":
@@ -79,7 +82,9 @@ class _Resolver:
         argument = f"{_quote(*hint.references[0])} {','.join(f' `{name}`' for name in names)}"
         given, earlier = {name.lower() for name in names}, block.indexes.setdefault(alias.lower(), {})
         if hint.name == "INDEX_MERGE" and len(names) == 1:
-            self.warnings.append((3614, f"Invalid number of arguments for hint {hint.name}({argument})"))
+            self.warnings.append(
+                (ER.WARN_INVALID_HINT, f"Invalid number of arguments for hint {hint.name}({argument})")
+            )
             return
         related = [one for other, one in earlier.items() if "" in (purpose, other) and "MERGE" not in (purpose, other)]
         if purpose in earlier or any(not given or given & one for one in related):
@@ -120,10 +125,12 @@ class _Resolver:
             meta[JOIN_ORDER] = tuple(pairs)
 
     def _warn_conflict(self, hint: PlanHint, argument: str) -> None:
-        self.warnings.append((3126, f"Hint {hint.name}({argument}) is ignored as conflicting/duplicated"))
+        self.warnings.append(
+            (ER.WARN_CONFLICTING_HINT, f"Hint {hint.name}({argument}) is ignored as conflicting/duplicated")
+        )
 
     def _warn_unresolved(self, hint: PlanHint, name: str) -> None:
-        self.warnings.append((3128, f"Unresolved name {name} for {hint.name} hint"))
+        self.warnings.append((ER.UNRESOLVED_HINT_NAME, f"Unresolved name {name} for {hint.name} hint"))
 
 
 def _has_cycle(pairs: set[tuple[str, str]]) -> bool:

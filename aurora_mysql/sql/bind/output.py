@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.metadata import set_union_origin
 from aurora_mysql.sql.bind.row_forms.conversions import to_displayed
 from aurora_mysql.sql.bound_tree import tree
@@ -69,7 +69,7 @@ def unify_columns(plan_ctx: PlanContext, name: str, sides: list[OutputColumn]) -
         is_converted = any(s.type.collation not in named for s in sides)
         t = replace(t, collation=named.pop(), conflict=False, coercible=False, irregular=t.irregular or is_converted)
     if t.conflict:
-        raise mysql_error(1271, "UNION")
+        raise mysql_error(ER.CANT_AGGREGATE_NCOLLATIONS, "UNION")
     if all(s.type == sides[0].type for s in sides):
         t = sides[0].type
         if len(sides) > 1 and t.kind == "string":
@@ -82,11 +82,11 @@ def unify_columns(plan_ctx: PlanContext, name: str, sides: list[OutputColumn]) -
 def check_column_names(names: Sequence[str], width: int) -> None:
     """Check the column names of a view, CTE or derived table. Raises 1353 for a wrong count, 1060 for a duplicate."""
     if len(names) != width:
-        raise mysql_error(1353)
+        raise mysql_error(ER.VIEW_WRONG_LIST)
     seen: set[str] = set()
     for name in names:
         if name.lower() in seen:
-            raise mysql_error(1060, name)
+            raise mysql_error(ER.DUP_FIELDNAME, name)
         seen.add(name.lower())
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupKey
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, CteKey
@@ -161,9 +161,9 @@ class Scope:
         """Add a relation. Raises 1066 for a duplicate alias, 1116 for too many tables (DuckDB plans them slowly)."""
         for other in self.relations:
             if other.alias.lower() == relation.alias.lower() and other.database == relation.database:
-                raise mysql_error(1066, relation.alias)
+                raise mysql_error(ER.NONUNIQ_TABLE, relation.alias)
         if len(self.relations) == MAX_TABLES:
-            raise mysql_error(1116, MAX_TABLES)
+            raise mysql_error(ER.TOO_MANY_TABLES, MAX_TABLES)
         self.relations.append(relation)
 
     def find(self, name: str, table: str, database: str) -> RelationColumn | None:
@@ -179,7 +179,7 @@ class Scope:
             merged = self.merged.get(lowered)
             if merged is not None:
                 if sum(column.name.lower() == lowered for column in self.star) > 1:  # also in a table outside USING
-                    raise mysql_error(1052, name, self.clause)
+                    raise mysql_error(ER.NON_UNIQ_ERROR, name, self.clause)
                 return merged
         matches = []
         for relation in self.relations:
@@ -195,7 +195,7 @@ class Scope:
         if len(matches) > 1 and not table and not self.aggregate_depth and self.clause in _SEE_SELECT_LIST:
             return self._choose_column(name, matches)
         if len(matches) > 1:
-            raise mysql_error(1052, f"{table}.{name}" if table else name, self.clause)
+            raise mysql_error(ER.NON_UNIQ_ERROR, f"{table}.{name}" if table else name, self.clause)
         return matches[0] if matches else None
 
     def _has_exact_alias(self, table: str, name: str) -> bool:
@@ -219,7 +219,7 @@ class Scope:
             ]
             chosen = [column for column in matches if any(column is other for other in selected)]
         if len(chosen) != 1:
-            raise mysql_error(1052, name, self.clause)
+            raise mysql_error(ER.NON_UNIQ_ERROR, name, self.clause)
         return chosen[0]
 
 

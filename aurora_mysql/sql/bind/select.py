@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses import stateful_select
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.clauses.grouping import bind_grouping, only_full_group_by
@@ -39,7 +39,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     if clause := next(filter(node.args.get, _UNSUPPORTED_CLAUSES), None):
         raise unsupported(clause.upper())
     if not node.expressions:
-        raise mysql_error(1064, "FROM", 1)
+        raise mysql_error(ER.PARSE_ERROR, "FROM", 1)
     binder, context, scope = queries.binder, queries.context, Scope(parent=parent, database=queries.database)
     state, is_distinct = binder.state if node is queries.top else None, node.args.get("distinct") is not None
     sources = _bind_from(queries, node, scope)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
@@ -18,28 +18,28 @@ def try_bind_alias(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr 
     outer, name, is_forward = scope, node.name, False
     if scope.clause == "group statement" and (item := _find_entry(scope, name)) is not None:
         if contains_aggregate(item) or contains_window(item):
-            raise mysql_error(1056, name)
+            raise mysql_error(ER.WRONG_GROUP_FIELD, name)
         return _bind_for_grouping(binder, item, scope)
     while not outer.barrier and outer.parent is not None:
         inner, outer = outer, outer.parent
         if (item := outer.items.get(name.lower())) is not None:
             if contains_window(item):
-                binder.context.warn_extension(mysql_error(3594, name))
+                binder.context.warn_extension(mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name))
             elif contains_aggregate(item) and scope.clause != "having clause":
-                error = mysql_error(1247, name, "reference to group function")
+                error = mysql_error(ER.ILLEGAL_REFERENCE, name, "reference to group function")
                 if outer.clause == "field list" and inner.clause != "having clause":
                     raise error
                 binder.context.warn_extension(error)
             return _bind_outer_item(binder, node, item, outer)
         if (item := _find_entry(outer, name)) is not None and outer.clause == "group statement":
             if contains_window(item):
-                raise mysql_error(3594, name)
+                raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name)
             if contains_aggregate(item):
-                raise mysql_error(1247, name, "reference to group function")
+                raise mysql_error(ER.ILLEGAL_REFERENCE, name, "reference to group function")
             return _bind_for_grouping(binder, item, outer)
         is_forward |= item is not None
     if is_forward:
-        raise mysql_error(1247, name, "forward reference in item list")
+        raise mysql_error(ER.ILLEGAL_REFERENCE, name, "forward reference in item list")
     return None
 
 

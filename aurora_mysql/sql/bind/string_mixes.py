@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import GroupConcat
 from aurora_mysql.sql.bound_tree.operators import BoundCase
@@ -61,7 +61,7 @@ def find_malformed_literal(data: bytes, charset: str) -> MySQLError | None:
         try:
             data.decode()
         except UnicodeDecodeError as error:
-            return mysql_error(1300, charset, data[error.start : error.start + 3].hex().upper())
+            return mysql_error(ER.INVALID_CHARACTER_STRING, charset, data[error.start : error.start + 3].hex().upper())
     return None
 
 
@@ -73,7 +73,9 @@ def _list_combined(e: BoundExpr) -> Sequence[BoundExpr]:
 
 def _find_conflict(operands: Sequence[BoundExpr], level: str, operation: str) -> MySQLError | None:
     first, second = operands[0].type.collation, operands[1].type.collation
-    return None if first == second else mysql_error(1267, first, level, second, level, operation)
+    return (
+        None if first == second else mysql_error(ER.CANT_AGGREGATE_2COLLATIONS, first, level, second, level, operation)
+    )
 
 
 def _find_unconvertible(operands: Sequence[BoundExpr], target: str) -> MySQLError | None:
@@ -81,7 +83,7 @@ def _find_unconvertible(operands: Sequence[BoundExpr], target: str) -> MySQLErro
         data, source = (e.args[0] if e.operation == "introducer" else e).constant, e.type.charset or "binary"
         if isinstance(data, bytes) and not _can_convert(data, source, target):
             shown = "".join(chr(byte) if 32 <= byte < 127 else f"\\x{byte:02X}" for byte in data[:_SHOWN_BYTES])
-            return mysql_error(3854, shown + "..." * (len(data) > _SHOWN_BYTES), source, target)
+            return mysql_error(ER.CANNOT_CONVERT_STRING, shown + "..." * (len(data) > _SHOWN_BYTES), source, target)
     return None
 
 

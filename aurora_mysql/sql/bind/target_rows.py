@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit, bind_order, make_order_terms
@@ -204,6 +204,6 @@ def _find_target(relations: Sequence[Relation], name: str) -> Relation:
     for relation in relations:
         if relation.alias.lower() == name.lower():
             if relation.table is None:
-                raise mysql_error(1288, name, "UPDATE")
+                raise mysql_error(ER.NON_UPDATABLE_TABLE, name, "UPDATE")
             return relation
-    raise mysql_error(1109, name, "MULTI DELETE")
+    raise mysql_error(ER.UNKNOWN_TABLE, name, "MULTI DELETE")

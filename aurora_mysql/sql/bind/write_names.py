@@ -9,7 +9,7 @@ from typing import TypeGuard
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.scope import ResolvedNames, Scope
@@ -67,7 +67,7 @@ class Names:
             node.set("joins", joins)
             self._plan_ctx.needs = needs
         if not self._last.relations:
-            raise mysql_error(1064, node.name, 1)  # DUAL
+            raise mysql_error(ER.PARSE_ERROR, node.name, 1)  # DUAL
         relation = self.relations[-1]
         columns = {synonym: relation.find(name) for synonym, name in (synonyms or {}).items()}
         relation.columns[:0] = [replace(column, name=synonym) for synonym, column in columns.items() if column]

@@ -7,13 +7,13 @@ from collections.abc import Mapping, Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 
 def bind_written_column(table: Table, name: str) -> Column:
     """Return a column of the only table that a statement writes. Raises 1054."""
     if (column := table.column(name)) is None or column.name == HIDDEN_KEY:
-        raise mysql_error(1054, name, "field list")
+        raise mysql_error(ER.BAD_FIELD_ERROR, name, "field list")
     return column
 
 
@@ -22,7 +22,7 @@ def bind_inserted_columns(table: Table, names: Sequence[str]) -> list[Column]:
     columns: list[Column] = []
     for name in names:
         if (column := bind_written_column(table, name)) in columns:
-            raise mysql_error(1110, name)
+            raise mysql_error(ER.FIELD_SPECIFIED_TWICE, name)
         columns.append(column)
     return columns or list(table.visible_columns)
 
@@ -37,5 +37,9 @@ def list_matches(name: exp.Expression, tables: Mapping[str, Table]) -> list[tupl
 def bind_assigned_column(name: exp.Expression, tables: Mapping[str, Table]) -> tuple[str, Column]:
     """Return the only match of `list_matches`. Raises 1052, 1054."""
     if len(matches := list_matches(name, tables)) != 1:
-        raise mysql_error(1052 if matches else 1054, name.sql(dialect="mysql").replace("`", ""), "field list")
+        raise mysql_error(
+            ER.NON_UNIQ_ERROR if matches else ER.BAD_FIELD_ERROR,
+            name.sql(dialect="mysql").replace("`", ""),
+            "field list",
+        )
     return matches[0]

@@ -2,9 +2,22 @@
 
 from __future__ import annotations
 
+from aurora_mysql.errors import ER
+
 #: These errors say that the transaction has ended, or that it may still commit: a failed commit (1114, 1180, 1836), a
 #: lock conflict (1205, 1213) or a rolled back XA transaction (1402, 1613, 1614).
-_TRANSACTION_OUTCOMES = frozenset((1114, 1180, 1205, 1213, 1402, 1613, 1614, 1836))
+_TRANSACTION_OUTCOMES = frozenset(
+    (
+        ER.RECORD_FILE_FULL,
+        ER.ERROR_DURING_COMMIT,
+        ER.LOCK_WAIT_TIMEOUT,
+        ER.LOCK_DEADLOCK,
+        ER.XA_RBROLLBACK,
+        ER.XA_RBTIMEOUT,
+        ER.XA_RBDEADLOCK,
+        ER.READ_ONLY_MODE,
+    )
+)
 
 
 def is_transaction_outcome(errno: int) -> bool:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from aurora_mysql.catalog.account_controls import DAY_S, UNBOUNDED, has_password_expired, read_controls
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_collation
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.result import Value
 
 _HOUR_S = 3600
@@ -71,7 +71,13 @@ class LoginControls:
         if failures.value >= controls.failed_login_attempts:
             remaining_days = controls.lock_days - _count_midnights(failures.since_s, now_s)
             days = ("unlimited", "unlimited") if is_unbounded else (controls.lock_days, remaining_days)
-            raise mysql_error(3955, user.user, host_name, *days, controls.failed_login_attempts)
+            raise mysql_error(
+                ER.USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK,
+                user.user,
+                host_name,
+                *days,
+                controls.failed_login_attempts,
+            )
 
     def admit(self, user: User, count_sessions: Callable[[], int]) -> None:
         """Count a login. Raises 1203 or 1226 at a limit. `count_sessions` returns the account's other sessions."""
@@ -79,15 +85,17 @@ class LoginControls:
         limit = controls.max_user_connections or self._get_global("max_user_connections")
         if limit and count_sessions() >= limit:
             if controls.max_user_connections:
-                raise mysql_error(1226, user.user, "max_user_connections", limit)
-            raise mysql_error(1203, user.user)
+                raise mysql_error(ER.USER_LIMIT_REACHED, user.user, "max_user_connections", limit)
+            raise mysql_error(ER.TOO_MANY_USER_CONNECTIONS, user.user)
         if not controls.max_connections_per_hour:
             return
         logins = self._logins.get(key)
         if logins is None or logins.version != controls.limits_version or now_s - logins.since_s >= _HOUR_S:
             logins = self._logins[key] = _Count(controls.limits_version, now_s)
         if logins.value >= controls.max_connections_per_hour:
-            raise mysql_error(1226, user.user, "max_connections_per_hour", controls.max_connections_per_hour)
+            raise mysql_error(
+                ER.USER_LIMIT_REACHED, user.user, "max_connections_per_hour", controls.max_connections_per_hour
+            )
         logins.value += 1
 
     def reset_hourly_counts(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.state import EngineState
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 
@@ -19,7 +19,7 @@ def _resource(name: Value) -> tuple[str, str]:
     """Return the lock resource for a case-insensitive name. Raises 3057 for an invalid name."""
     text = "" if name is None else name.decode("utf-8", "replace") if isinstance(name, bytes) else str(name)
     if not text or len(text) > _MAX_NAME_CHARS:
-        raise mysql_error(3057, "NULL" if name is None else text)
+        raise mysql_error(ER.USER_LOCK_WRONG_NAME, "NULL" if name is None else text)
     return "n", text.lower()
 
 
@@ -45,10 +45,10 @@ async def get_lock(engine: Engine, ctx: SessionContext, name: Value, timeout: Va
             return 0
         try:
             await engine.locks.acquire(
-                owner, resource, "X", timeout_s if timeout_s >= 0 else _FOREVER_S, deadlock_errno=3058
+                owner, resource, "X", timeout_s if timeout_s >= 0 else _FOREVER_S, deadlock_errno=ER.USER_LOCK_DEADLOCK
             )
         except MySQLError as error:
-            if error.errno == 1205:
+            if error.errno == ER.LOCK_WAIT_TIMEOUT:
                 return 0
             raise
     ctx.named_locks[resource[1]] = depth + 1

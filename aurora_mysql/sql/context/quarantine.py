@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from aurora_mysql.core._native import StatementIdentity
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 
 _T = TypeVar("_T")
@@ -32,7 +32,9 @@ def refuse_if_quarantined() -> None:
     """Raise 1815 if the running statement is in quarantine."""
     statement = StatementIdentity.get_running()
     if statement is not None and (remaining_s := statement.find_refusal_s()):
-        raise mysql_error(1815, f"this statement has crashed an instance, and is refused for {remaining_s} seconds")
+        raise mysql_error(
+            ER.INTERNAL_ERROR, f"this statement has crashed an instance, and is refused for {remaining_s} seconds"
+        )
 
 
 def run_as(statement: StatementIdentity | None, work: Coroutine[object, None, _T]) -> Awaitable[_T]:

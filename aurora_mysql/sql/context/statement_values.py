@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.diagnostics import Diagnostics, conversion_warning
@@ -57,7 +58,7 @@ def warning_token(ctx: SessionContext, _: Transaction | None) -> Value:
 
 def warn_conversion(ctx: SessionContext, message: str) -> None:
     """Add a conversion warning (1292). Raises 1292 instead if the statement writes in strict mode."""
-    conversion_warning(diagnostics(ctx).token, 1292, message)
+    conversion_warning(diagnostics(ctx).token, ER.TRUNCATED_WRONG_VALUE, message)
 
 
 def statement_time(ctx: SessionContext) -> dt.datetime:

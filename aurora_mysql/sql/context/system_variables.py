@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.catalog.model import VariableValue
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.session import SessionContext
@@ -181,7 +181,7 @@ class SystemVariables:
     def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, VariableValue]:
         """Return the values that SET PERSIST stores (a `value` of None means DEFAULT). Raises SET GLOBAL's errors."""
         if name in VARIABLES and not VARIABLES[name].dynamic:
-            raise mysql_error(1238, name, "non persistent read only")
+            raise mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "non persistent read only")
         return _with_dependent(name, self.validate(name, value, ctx, "global"))
 
     def begin_session(self, ctx: SessionContext) -> None:
@@ -250,13 +250,13 @@ class SystemVariables:
             return ctx.dialled_port if name == "port" and ctx.dialled_port else self._computed[name]()
         variable = VARIABLES.get(name)
         if variable is None:
-            raise mysql_error(1193, name)
+            raise mysql_error(ER.UNKNOWN_SYSTEM_VARIABLE, name)
         self._load_persisted()
         if scope == "session" and variable.scope == "global":
-            raise mysql_error(1238, name, "GLOBAL")
+            raise mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "GLOBAL")
         if scope == "global" or variable.scope == "global":
             if variable.scope == "session":
-                raise mysql_error(1238, name, "SESSION")
+                raise mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "SESSION")
             return self._globals[name]
         if name == "autocommit":
             return ctx.autocommit
@@ -315,13 +315,17 @@ class SystemVariables:
         self._load_persisted()
         variable = VARIABLES.get(name)
         if variable is None:
-            raise mysql_error(1238, name, "read only") if name in self._computed else mysql_error(1193, name)
+            raise (
+                mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "read only")
+                if name in self._computed
+                else mysql_error(ER.UNKNOWN_SYSTEM_VARIABLE, name)
+            )
         if not variable.dynamic:
-            raise mysql_error(1238, name, "read only")
+            raise mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "read only")
         if scope == "global" and variable.scope == "session":
-            raise mysql_error(1228, name)
+            raise mysql_error(ER.LOCAL_VARIABLE, name)
         if scope == "session" and variable.scope == "global":
-            raise mysql_error(1229, name)
+            raise mysql_error(ER.GLOBAL_VARIABLE, name)
         if value is None:
             value = variable.default if scope == "global" else self._globals[name]
         else:
@@ -334,11 +338,15 @@ class SystemVariables:
             check_changeable(name, ctx)
         self._check_session_state(name, value, ctx, scope)
         if self._forced.get(name, value) != value:
-            ctx.warn("Warning", 1235, f"A blue/green deployment overrides {name} until it ends")
+            ctx.warn("Warning", ER.NOT_SUPPORTED_YET, f"A blue/green deployment overrides {name} until it ends")
         if name == "log_output" and not set(split_list(value.upper())) <= {"FILE", "NONE"}:
-            ctx.warn("Warning", 1235, "The slow and general logs are written only to files")
+            ctx.warn("Warning", ER.NOT_SUPPORTED_YET, "The slow and general logs are written only to files")
         if name == "max_connections" and (limit := fd_limit.get_max_connections()) is not None and value > limit:
-            ctx.warn("Warning", 1292, f"Truncated incorrect {name} value: '{value}'; file descriptors allow {limit}")
+            ctx.warn(
+                "Warning",
+                ER.TRUNCATED_WRONG_VALUE,
+                f"Truncated incorrect {name} value: '{value}'; file descriptors allow {limit}",
+            )
             return limit
         return value
 
@@ -346,14 +354,14 @@ class SystemVariables:
         """Raise an error if the session's transaction or table locks rule out this value."""
         if name == "read_only" or (name == "super_read_only" and value != self._globals[name]):
             if ctx.table_locks or is_in_transaction(ctx):
-                raise mysql_error(1192)
+                raise mysql_error(ER.LOCK_OR_ACTIVE_TRANSACTION)
         elif scope == "session" and name == "autocommit":
             if ctx.xa is not None and value and not ctx.autocommit:
-                raise mysql_error(1399, ctx.xa.state)
+                raise mysql_error(ER.XAER_RMFAIL, ctx.xa.state)
         elif scope == "session" and name == READ_CONSISTENCY:
             switches_forwarding = bool(value) != bool(ctx.variables.get(name))
             if switches_forwarding and is_in_transaction(ctx):
-                raise mysql_error(1568)
+                raise mysql_error(ER.CANT_CHANGE_TX_CHARACTERISTICS)
 
     def _warn_if_changed(self, name: str, value: Value, ctx: SessionContext, scope: str) -> None:
         """Warn that an ignored variable has no effect, unless `value` describes what the server does anyway."""
@@ -361,7 +369,7 @@ class SystemVariables:
         if name in ("character_set_database", "collation_database", "pseudo_thread_id"):
             actual = self._value(name, ctx, scope)
         if not set(split_list(str(value).lower())) <= set(split_list(str(actual).lower())):
-            ctx.warn("Warning", 1235, f"The variable '{name}' has no effect in aurora-mysql")
+            ctx.warn("Warning", ER.NOT_SUPPORTED_YET, f"The variable '{name}' has no effect in aurora-mysql")
 
 
 def _merge_switches(text: str, current: str, default: str, warn: Warn) -> str:
@@ -374,7 +382,11 @@ def _merge_switches(text: str, current: str, default: str, warn: Warn) -> str:
         if name in defaults and state in ("on", "off", "default"):
             switches[name] = defaults[name] if state == "default" else state
         elif name != "default":
-            warn("Warning", 1231, mysql_error(1231, "optimizer_switch", f"{name}={state}"[:200]).message)
+            warn(
+                "Warning",
+                ER.WRONG_VALUE_FOR_VAR,
+                mysql_error(ER.WRONG_VALUE_FOR_VAR, "optimizer_switch", f"{name}={state}"[:200]).message,
+            )
     return ",".join(f"{name}={state}" for name, state in switches.items())
 
 

@@ -5,7 +5,7 @@ MySQL refuses more. The others do no harm here, so programs may set them at any 
 
 from __future__ import annotations
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 
 
@@ -20,8 +20,10 @@ def is_in_transaction(ctx: SessionContext) -> bool:
 def check_changeable(name: str, ctx: SessionContext) -> None:
     """Raise MySQL's error if a change at this point could commit or log only a part of a statement or transaction."""
     if name in ("sql_log_bin", "autocommit") and any(kind in ("FUNCTION", "TRIGGER") for kind, _, _ in ctx.programs):
-        raise mysql_error(1695 if name == "sql_log_bin" else 1445)
+        raise mysql_error(
+            ER.STORED_FUNCTION_PREVENTS_SWITCH_SQL_LOG_BIN if name == "sql_log_bin" else ER.SP_CANT_SET_AUTOCOMMIT
+        )
     if name == "sql_log_bin" and is_in_transaction(ctx):
-        raise mysql_error(1694)
+        raise mysql_error(ER.INSIDE_TRANSACTION_PREVENTS_SWITCH_SQL_LOG_BIN)
     if name == "xa_detach_on_prepare" and is_in_transaction(ctx):
-        raise mysql_error(1766, name)
+        raise mysql_error(ER.VARIABLE_NOT_SETTABLE_IN_TRANSACTION, name)

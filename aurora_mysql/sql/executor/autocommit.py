@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -38,7 +38,7 @@ async def run_plan(
         MySQLError: the error for the client; the statement has changed nothing.
     """
     if not services.engine.is_writer and writes_stored_tables(plan, ctx):
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     if plan.writes:
         ctx.cancel_time_limit()  # WITH may begin a write
         await _wait_for_global_read_lock(services.engine, ctx)
@@ -113,7 +113,7 @@ async def _run_in_transaction(
 ) -> Result:
     """Run one statement atomically inside an open transaction."""
     if transaction.read_only and writes_stored_tables(plan, ctx):
-        raise mysql_error(1792)
+        raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
     savepoint = transaction.statement_mark()
     result: Result | None = None
     if not plan.writes:
@@ -124,7 +124,9 @@ async def _run_in_transaction(
             result.abandon = _make_undo(transaction, savepoint)
         return result
     except MySQLError as error:
-        if error.errno == 1213 or (error.errno == 1205 and rolls_back_on_timeout(services, ctx)):
+        if error.errno == ER.LOCK_DEADLOCK or (
+            error.errno == ER.LOCK_WAIT_TIMEOUT and rolls_back_on_timeout(services, ctx)
+        ):
             await statements.abort(services, ctx, error)
         else:
             await transaction.go_back_to(savepoint)
@@ -165,7 +167,7 @@ async def _run_autocommit(
 ) -> Result:
     read_only = statements.read_only_of(services, ctx)
     if read_only and writes_stored_tables(plan, ctx):
-        raise mysql_error(1792)
+        raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
     isolation = statements.isolation_of(services, ctx)
     transaction = services.engine.begin(ctx, isolation=isolation, read_only=read_only, autocommit=True)
     try:

@@ -16,7 +16,7 @@ from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER, has_privilege
 from aurora_mysql.sql.access.server_modes import ServerModes
 from aurora_mysql.sql.context.interruption import is_transaction_outcome
@@ -144,7 +144,7 @@ class Executor:
         statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
         if not statements:
             if not sql.strip("; \t\r\n"):
-                raise mysql_error(1065)
+                raise mysql_error(ER.EMPTY_QUERY)
             yield Ok(0)  # only a comment, which is common in dumps
             return
         for statement in statements:
@@ -187,7 +187,7 @@ class Executor:
                     return await self._run_in_transaction(ctx, statement, tx)
             return await self._run_in_transaction(ctx, statement, tx)
         except duckdb.InterruptException:
-            raise mysql_error(1317) from None
+            raise mysql_error(ER.QUERY_INTERRUPTED) from None
         except duckdb.Error as error:
             raise map_duckdb_error(error) from None
 
@@ -200,17 +200,17 @@ class Executor:
 
     async def _run_in_transaction(self, ctx: SessionContext, statement: Statement, tx: Transaction) -> Result:
         if statement.type in verbs.KEYWORDS:
-            raise mysql_error(1422)
+            raise mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
         for _ in range(MAX_REPLANS):
             cached, params = await self.planning.plan_any(ctx, statement)
             if cached.plan.is_ddl:
-                raise mysql_error(1422)
+                raise mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
             if writes_stored_tables(cached.plan, ctx):
                 # The statement that calls a stored function may be a SELECT, which skipped these checks.
                 if not self.engine.is_writer:
-                    raise mysql_error(1836)
+                    raise mysql_error(ER.READ_ONLY_MODE)
                 if tx.read_only:
-                    raise mysql_error(1792)
+                    raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
             self.planning.check_privileges(ctx, cached)
             savepoint, user_variables, warning_count = tx.statement_mark(), ctx.user_variables.copy(), len(ctx.warnings)
             try:
@@ -224,7 +224,7 @@ class Executor:
                     raise
             with using_wide_decimals(ctx, user_variables, warning_count):
                 return await self._run_in_transaction(ctx, statement, tx)
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     async def _call(
         self, ctx: SessionContext, statement: Statement, source: StatementSource
@@ -346,9 +346,9 @@ class Executor:
             raise _record_error(ctx, failed) from None
         except TimeoutError:
             self.services.status["Max_execution_time_exceeded"] += 1
-            raise _record_error(ctx, mysql_error(3024)) from None
+            raise _record_error(ctx, mysql_error(ER.QUERY_TIMEOUT)) from None
         except duckdb.InterruptException:
-            raise mysql_error(1317) from None
+            raise mysql_error(ER.QUERY_INTERRUPTED) from None
         except duckdb.Error as error:
             log.warning("%s: %s", statement_prefix(text), error)
             raise map_duckdb_error(error) from None
@@ -423,7 +423,7 @@ class Executor:
                 if cached.headings
                 else result
             )
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     # -- prepared statements ------------------------------------------------------------------------------------
 
@@ -504,8 +504,8 @@ def _warn_about_forms(ctx: SessionContext, warnings: Sequence[FormWarning]) -> N
 def _record_error(ctx: SessionContext, failed: MySQLError | RecursionError) -> MySQLError:
     """Record a statement's failure in the diagnostics area and return the error for the client."""
     error = stack_overrun_error() if isinstance(failed, RecursionError) else failed
-    if ctx.kill_query and error.errno != 1317 and not is_transaction_outcome(error.errno):
-        error = mysql_error(1317)
+    if ctx.kill_query and error.errno != ER.QUERY_INTERRUPTED and not is_transaction_outcome(error.errno):
+        error = mysql_error(ER.QUERY_INTERRUPTED)
     ctx.warn("Error", error.errno, error.message)
     ctx.row_count = -1
     return error

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from decimal import Decimal
 
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -90,16 +90,21 @@ def _read_comment(hints: Hints, comment: str, statement: Statement, index: int) 
             _add_assignment(hints, assignment)
         elif name == "MAX_EXECUTION_TIME" and _MILLISECONDS.fullmatch(argument):
             if not _follows_main_select(statement, index):
-                hints.warnings.append((3125, "The MAX_EXECUTION_TIME hint applies only to a top-level SELECT"))
+                hints.warnings.append(
+                    (
+                        ER.WARN_UNSUPPORTED_MAX_EXECUTION_TIME,
+                        "The MAX_EXECUTION_TIME hint applies only to a top-level SELECT",
+                    )
+                )
             elif hints.time_limit_ms is None:
                 hints.time_limit_ms = int(argument) or None
         elif name == "RESOURCE_GROUP":
-            hints.warnings.append((3651, f"Resource Group '{argument}' does not exist."))
+            hints.warnings.append((ER.RESOURCE_GROUP_NOT_EXISTS, f"Resource Group '{argument}' does not exist."))
         elif name in ("SET_VAR", "MAX_EXECUTION_TIME"):
             break
         position = end
     if rest := comment[position : position + MAX_COMMENT_CHARS].strip():
-        hints.warnings.append((1064, f"Optimizer hint syntax error near {rest[:80]!a}"))
+        hints.warnings.append((ER.PARSE_ERROR, f"Optimizer hint syntax error near {rest[:80]!a}"))
 
 
 def _follows_main_select(statement: Statement, index: int) -> bool:
@@ -113,11 +118,11 @@ def _follows_main_select(statement: Statement, index: int) -> bool:
 def _add_assignment(hints: Hints, match: re.Match[str]) -> None:
     name = match["name"].lower()
     if name not in VARIABLES:
-        hints.warnings.append((3128, f"Unresolved name '{name}' for SET_VAR hint"))
+        hints.warnings.append((ER.UNRESOLVED_HINT_NAME, f"Unresolved name '{name}' for SET_VAR hint"))
     elif name not in HINTABLE:
-        hints.warnings.append((3637, f"Variable '{name}' cannot be set using SET_VAR hint."))
+        hints.warnings.append((ER.NOT_HINT_UPDATABLE_VARIABLE, f"Variable '{name}' cannot be set using SET_VAR hint."))
     elif name in hints.assignments:
-        hints.warnings.append((3126, f"Hint SET_VAR({name}) is ignored as conflicting/duplicated"))
+        hints.warnings.append((ER.WARN_CONFLICTING_HINT, f"Hint SET_VAR({name}) is ignored as conflicting/duplicated"))
     elif match["integer"]:
         hints.assignments[name] = int(match["integer"]) * 1024 ** " KMG".index((match["unit"] or " ").upper())
     elif match["decimal"]:

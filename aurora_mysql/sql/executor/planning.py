@@ -9,7 +9,7 @@ from itertools import takewhile
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.operations.variables import find_variable_type
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -243,7 +243,7 @@ class Planning:
         is_long = len(sql) > LONG_SQL_THRESHOLD
         found = await self.split_in_thread(ctx, sql, mode) if is_long else split_in_mode(sql, mode)
         if len(found) != 1:
-            raise mysql_error(1065) if not found else syntax_error(found[1].text, 0)
+            raise mysql_error(ER.EMPTY_QUERY) if not found else syntax_error(found[1].text, 0)
         return found[0]
 
     async def bind_in_thread(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
@@ -280,7 +280,7 @@ class Planning:
             plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx))
             if self.environment(ctx) == environment and self._engine.catalog is catalog:
                 return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: PlanKey | None) -> CachedPlan:
         """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""

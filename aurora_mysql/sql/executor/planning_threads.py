@@ -18,7 +18,7 @@ from typing import Any, Generic, TypeVar
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 from aurora_mysql.util.threads import NoThreadError, start_thread
 
@@ -71,7 +71,7 @@ class PlanningThreads:
         """
         await ensure_task()
         if ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         job = _Job(work, chars, self._on_job_done)
         ctx.on_kill.append(job.interrupt)
         self._waiting.append(job)
@@ -94,7 +94,7 @@ class PlanningThreads:
                 try:
                     start_thread(job.run, "planning")
                 except NoThreadError:
-                    job.future.set_exception(mysql_error(1135, errno.EAGAIN))
+                    job.future.set_exception(mysql_error(ER.CANT_CREATE_THREAD, errno.EAGAIN))
                 else:
                     self._running += 1
                     self._running_chars += job.chars
@@ -125,7 +125,7 @@ class _Job(Generic[_Result]):
             return
         self._interrupted = True
         if not self.future.done():
-            self.future.set_exception(mysql_error(1317))
+            self.future.set_exception(mysql_error(ER.QUERY_INTERRUPTED))
         self._raise_in_thread()
 
     def interrupt_again(self) -> None:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
@@ -71,7 +71,7 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
     sample = planned[0] if planned is not None and count > TOKEN_THRESHOLD else None
     statement = sample or await planning.read_statement(ctx, sql, mode)
     if statement.type in _REFUSED:
-        raise mysql_error(1295)
+        raise mysql_error(ER.UNSUPPORTED_PS)
     if statement.type not in PREPARABLE:
         raise syntax_error(statement.text, 0)
     prepared = Prepared(source, statement, count if sample else statement.param_count, is_sample=sample is not None)
@@ -90,7 +90,7 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
 async def _warn_if_invalid(planning: Planning, ctx: SessionContext, statement: Statement) -> None:
     """Warn about a statement that MySQL refuses to prepare. Here only its execution may fail."""
     if shows_diagnostics(statement):
-        ctx.warn("Warning", 1295, mysql_error(1295).message)
+        ctx.warn("Warning", ER.UNSUPPORTED_PS, mysql_error(ER.UNSUPPORTED_PS).message)
     elif statement.type in ("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME") and not statement.param_count:
         try:
             await planning.plan_any(ctx, statement)
@@ -128,7 +128,7 @@ async def _plan_probe(
     try:
         return probe, await planning.plan_any(ctx, probe)
     except MySQLError as error:
-        if error.errno == 1064 and probe.text != statement.text:
+        if error.errno == ER.PARSE_ERROR and probe.text != statement.text:
             await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
         raise
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.prepared_plans import record_source, use_database_of
@@ -24,7 +24,7 @@ def parse_prepare(ctx: SessionContext, statement: Statement) -> tuple[str, str]:
     """Return the name and SQL text from ``PREPARE name FROM 'text'|@v``. Raises 1064."""
     tokens = statement.tokens
     if len(tokens) != 4 or tokens[2].upper() != "FROM":
-        raise mysql_error(1064, statement.text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     source = statement.literals[3][1] if 3 in statement.literals else _user_variable(ctx, tokens[3])
     return TokenCursor.from_sql(tokens[1]).expect_ident().lower(), str(source)
 
@@ -33,9 +33,9 @@ def deallocate(ctx: SessionContext, statement: Statement) -> None:
     """Run ``{DEALLOCATE | DROP} PREPARE name``. Raises 1064 or 1243."""
     tokens = statement.tokens
     if len(tokens) != 3:
-        raise mysql_error(1064, statement.text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     if ctx.prepared_sql.pop(tokens[2].strip("`").lower(), None) is None:
-        raise mysql_error(1243, tokens[2], "DEALLOCATE PREPARE")
+        raise mysql_error(ER.UNKNOWN_STMT_HANDLER, tokens[2], "DEALLOCATE PREPARE")
 
 
 def is_stored_call(ctx: SessionContext, statement: Statement) -> bool:
@@ -48,13 +48,13 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
     """Return the source and the bound statement that ``EXECUTE name [USING @a, ...]`` runs. Raises 1243 or 1210."""
     tokens = statement.tokens
     if len(tokens) < 2 or (len(tokens) > 2 and tokens[2].upper() != "USING"):
-        raise mysql_error(1064, " ".join(tokens[2:])[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, " ".join(tokens[2:])[:80], 1)
     source = ctx.prepared_sql.get(tokens[1].strip("`").lower())
     if source is None:
-        raise mysql_error(1243, tokens[1], "EXECUTE")
+        raise mysql_error(ER.UNKNOWN_STMT_HANDLER, tokens[1], "EXECUTE")
     names = tokens[3::2]
     if len(tokens) % 2 or set(tokens[4::2]) - {","}:
-        raise mysql_error(1064, " ".join(tokens[3:])[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, " ".join(tokens[3:])[:80], 1)
     values = [_user_variable(ctx, name) for name in names]
     bound = bind(_split_source(source), values, marks_numbers=True)
     if ctx.running is not None and ctx.running.type == "EXECUTE":
@@ -90,5 +90,5 @@ def _split_source(source: StatementSource) -> Statement:
 
 def _user_variable(ctx: SessionContext, token: str) -> Value:
     if not token.startswith("@") or token.startswith("@@"):
-        raise mysql_error(1064, token, 1)
+        raise mysql_error(ER.PARSE_ERROR, token, 1)
     return drop_collation(ctx.user_variables.get(token[1:].strip("`").lower()))

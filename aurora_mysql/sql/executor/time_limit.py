@@ -8,7 +8,7 @@ from functools import partial
 from time import perf_counter
 
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.hints import Hints
@@ -49,7 +49,7 @@ async def _read_within(services: InstanceServices, rows: AsyncIterator[Batch], l
                 batch = await anext(rows, None)
         except TimeoutError:
             services.status["Max_execution_time_exceeded"] += 1
-            raise mysql_error(3024) from None
+            raise mysql_error(ER.QUERY_TIMEOUT) from None
         if batch is None:
             return
         left_s -= perf_counter() - began_s

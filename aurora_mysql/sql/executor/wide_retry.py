@@ -11,13 +11,12 @@ from contextlib import contextmanager
 
 import duckdb
 
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import Value
 
 _VARIABLE = "aurora_wide_decimals"
-_OUT_OF_RANGE = 1690
 
 
 def needs_wide_decimals(ctx: SessionContext, error: BaseException) -> bool:
@@ -26,7 +25,7 @@ def needs_wide_decimals(ctx: SessionContext, error: BaseException) -> bool:
         error = map_duckdb_error(error)
     if not isinstance(error, MySQLError) or ctx.settings.aurora_wide_decimals:
         return False
-    return error.errno == _OUT_OF_RANGE and error.message.startswith("DECIMAL")
+    return error.errno == ER.DATA_OUT_OF_RANGE and error.message.startswith("DECIMAL")
 
 
 @contextmanager

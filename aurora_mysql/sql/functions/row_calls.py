@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.effects import SessionFunction
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -57,6 +57,6 @@ async def sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:
     finally:
         ctx.on_kill.remove(wake)
     if ctx.killed or not alone:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
     ctx.kill_query = False
     return False

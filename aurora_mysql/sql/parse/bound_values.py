@@ -10,7 +10,7 @@ from decimal import Decimal
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.created_columns import list_created_items
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, find_decimal_kind, to_literal
 from aurora_mysql.sql.parse.typed_literals import call_for
@@ -119,7 +119,7 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
     With `marks_numbers`, the binder can tell a compared number from a literal, so the two don't share a plan.
     """
     if len(values) != statement.param_count:
-        raise mysql_error(1210, "EXECUTE")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "EXECUTE")
     remaining = enumerate(values)
     tokens, literals = list(statement.tokens), {}
     numeric, positional = set(), _find_possible_positions(statement)
@@ -135,7 +135,7 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
             numeric.add(number)
             value = _row_count(value)
         elif isinstance(value, int) and value < 0 and is_limit_argument(tokens, index):
-            raise mysql_error(1690, "unsigned integer", "EXECUTE")
+            raise mysql_error(ER.DATA_OUT_OF_RANGE, "unsigned integer", "EXECUTE")
         elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
             value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL types this parameter as DATETIME(6).
         bound_kind, bound_value, tokens[index] = to_literal(value)
@@ -197,7 +197,7 @@ def _row_count(value: str | float) -> Value:
     try:
         number = int(value)
     except (ValueError, OverflowError):
-        raise mysql_error(1210, "EXECUTE") from None
+        raise mysql_error(ER.WRONG_ARGUMENTS, "EXECUTE") from None
     if number < 0 or number != float(value):
-        raise mysql_error(1210, "EXECUTE")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "EXECUTE")
     return number

@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.dialect import try_parse_leniently
 from aurora_mysql.sql.parse.fingerprint import Fingerprint
 from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
@@ -43,7 +43,7 @@ def parse_one_mysql(text: str) -> exp.Expression:
     """Parse one stored or generated query without extracting its literals. Raises 1064 or 1235."""
     statements = split(text, reads_lists=False)
     if len(statements) != 1:
-        raise mysql_error(1064, text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, text[:80], 1)
     try:
         return _build(make_cursor(statements[0].tokens, {}, is_stored=True))
     except UnexpectedTokenError:
@@ -95,7 +95,7 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     except UnexpectedTokenError:
         raise_syntax_error(text)
     if not all(map(_accept_list, lists)):
-        raise mysql_error(1241, 1)
+        raise mysql_error(ER.OPERAND_COLUMNS, 1)
     if cursor.into is not None:
         _move_into_to_meta(tree, *cursor.into)
     _annotate(tree, fingerprint)

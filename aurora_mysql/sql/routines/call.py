@@ -8,7 +8,7 @@ from typing import NamedTuple
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.stored_programs import Routine
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
@@ -41,7 +41,7 @@ def procedure_name(statement: Statement, database: str) -> tuple[str, str]:
     """Return the (database, name) of the called procedure. Raises 1064."""
     tokens = statement.tokens
     if len(tokens) < 2:
-        raise mysql_error(1064, "", 1)
+        raise mysql_error(ER.PARSE_ERROR, "", 1)
     name = _unquote(tokens[1])
     if len(tokens) > 3 and tokens[2] == ".":
         return name, _unquote(tokens[3])
@@ -86,7 +86,7 @@ def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) ->
     """
     database, name = procedure_name(statement, ctx.database)
     if not database:
-        raise mysql_error(1046)
+        raise mysql_error(ER.NO_DB_ERROR)
     required = RequiredPrivileges()
     required.add("EXECUTE", database, routine_level("PROCEDURE", name))
     routine = find_routine(catalog, database, "PROCEDURE", name)
@@ -98,16 +98,18 @@ def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) ->
     program = routine_program(routine)
     arguments = [_read_argument(statement, span) for span in _argument_ranges(statement)]
     if len(arguments) != len(program.parameters):
-        raise mysql_error(1318, "PROCEDURE", f"{database}.{name}", len(program.parameters), len(arguments))
+        raise mysql_error(
+            ER.SP_WRONG_NO_OF_ARGS, "PROCEDURE", f"{database}.{name}", len(program.parameters), len(arguments)
+        )
     return routine, arguments
 
 
 def missing_routine_error(kind: str, database: str, name: str) -> MySQLError:
     if len(database) > _MAX_NAME_CHARS:
-        return mysql_error(1102, database[:100])
+        return mysql_error(ER.WRONG_DB_NAME, database[:100])
     if len(name) > _MAX_NAME_CHARS:
-        return mysql_error(1059, name[:100])
-    return mysql_error(1305, kind, f"{database}.{name}" if database else name)
+        return mysql_error(ER.TOO_LONG_IDENT, name[:100])
+    return mysql_error(ER.SP_DOES_NOT_EXIST, kind, f"{database}.{name}" if database else name)
 
 
 def _read_argument(statement: Statement, span: range) -> Argument:

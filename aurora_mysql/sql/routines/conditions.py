@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import RaisedCondition
-from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
@@ -12,7 +12,7 @@ from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.type_rules.literals import format_variable
 from aurora_mysql.sql.udf.numeric import leading_number
 
-_UNHANDLED = {"01": (1642, "warning"), "02": (1643, "not found")}
+_UNHANDLED = {"01": (ER.SIGNAL_WARN, "warning"), "02": (ER.SIGNAL_NOT_FOUND, "not found")}
 
 
 def to_condition(warning: Warning_) -> RaisedCondition:
@@ -35,7 +35,7 @@ def apply_diagnostics(frame: _native.Frame, ctx: SessionContext) -> None:
         elif ctx.warnings[:1] == [warning]:
             del ctx.warnings[0]
     for name in rounded[: MAX_WARNINGS - len(ctx.warnings)]:
-        ctx.warn("Note", 1265, mysql_error(1265, name, 1).message)
+        ctx.warn("Note", ER.WARN_DATA_TRUNCATED, mysql_error(ER.WARN_DATA_TRUNCATED, name, 1).message)
 
 
 def _get_handled(variables: Variables) -> RaisedCondition | None:
@@ -47,20 +47,22 @@ async def build_signal(node: Signal, variables: Variables) -> RaisedCondition:
     """Return the condition of SIGNAL or RESIGNAL. A resignaled warning stays a warning. Raises 1645."""
     current = _get_handled(variables)
     if node.resignal and current is None:
-        raise mysql_error(1645)
+        raise mysql_error(ER.RESIGNAL_WITHOUT_ACTIVE_HANDLER)
     if node.condition is not None:
-        errno, kind = _UNHANDLED.get(node.condition.value[:2], (1644, "exception"))
+        errno, kind = _UNHANDLED.get(node.condition.value[:2], (ER.SIGNAL_EXCEPTION, "exception"))
         current = RaisedCondition("Error", errno, node.condition.value, f"Unhandled user-defined {kind} condition")
     assert current is not None
     for name, source in node.items.items():
         value = await variables.evaluate(source)
         if value is None:  # MySQL fails instead, which would skip the handlers of the signal.
-            variables.ctx.warn("Warning", 1231, mysql_error(1231, name, "NULL").message)
+            variables.ctx.warn(
+                "Warning", ER.WRONG_VALUE_FOR_VAR, mysql_error(ER.WRONG_VALUE_FOR_VAR, name, "NULL").message
+            )
         if name == "MESSAGE_TEXT":
             current = current._replace(message="NULL" if value is None else format_variable(value))
         elif name == "MYSQL_ERRNO":
             if not 1 <= (number := _to_number(value)) < 1 << 16:
-                raise mysql_error(1231, name, "NULL" if value is None else value)
+                raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, "NULL" if value is None else value)
             current = current._replace(errno=int(number))
     return current
 
@@ -87,7 +89,7 @@ async def read_diagnostics(node: Diagnostics, variables: Variables) -> None:
         return
     number = _to_number(await variables.evaluate(node.number))
     if not 1 <= number <= len(warnings):
-        raise mysql_error(1758)
+        raise mysql_error(ER.DA_INVALID_CONDITION_NUMBER)
     condition, handled = to_condition(warnings[int(number) - 1]), _get_handled(variables)
     values = {
         "MYSQL_ERRNO": condition.errno,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
@@ -42,21 +42,21 @@ def check_nested_statement(statement: Statement, kind: str) -> None:
     """Reject dynamic SQL and commits in a function or trigger, which run in their caller's transaction."""
     words = [token.upper() for token in statement.tokens[:3]]
     if words[0] in DYNAMIC_SQL:
-        raise mysql_error(1336)
+        raise mysql_error(ER.STMT_NOT_ALLOWED_IN_SF_OR_TRG)
     if words[0] in _COMMIT_STATEMENTS and not ("TEMPORARY" in words or words[:2] == ["ROLLBACK", "TO"]):
         if words[0] in ("ANALYZE", "OPTIMIZE", "REPAIR"):
-            raise mysql_error(1415, kind.lower())
-        raise find_definition_error(statement) or mysql_error(1422)
+            raise mysql_error(ER.SP_NO_RETSET, kind.lower())
+        raise find_definition_error(statement) or mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
 
 
 def find_definition_error(statement: Statement) -> MySQLError | None:
     """Return the error of a schema statement that MySQL allows in no stored program."""
     verb, kind = statement.type, "".join(statement.tokens[1:2]).upper()
     if verb == "CREATE" and kind in ("PROCEDURE", "FUNCTION", "TRIGGER"):
-        return mysql_error(1303, kind)
+        return mysql_error(ER.SP_NO_RECURSIVE_CREATE, kind)
     if verb in ("ALTER", "DROP") and kind in ("PROCEDURE", "FUNCTION"):
-        return mysql_error(1357, kind)
-    return mysql_error(1314, "ALTER VIEW") if (verb, kind) == ("ALTER", "VIEW") else None
+        return mysql_error(ER.SP_NO_DROP_SP, kind)
+    return mysql_error(ER.SP_BADSTATEMENT, "ALTER VIEW") if (verb, kind) == ("ALTER", "VIEW") else None
 
 
 def split_into(statement: Statement, resolve_local: Callable[[str], str]) -> tuple[Statement, list[str]]:

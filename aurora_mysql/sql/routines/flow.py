@@ -14,6 +14,7 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.core import _native
 from aurora_mysql.core.programs import routines as native
 from aurora_mysql.core.programs.routines import Label
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.routines import nodes
 
@@ -189,7 +190,7 @@ class Flow:
             self._emit({"Jump": end}, scope)
             self._place(following)
         if case.otherwise is None:
-            self._emit("Run", scope, Fail(1339))
+            self._emit("Run", scope, Fail(ER.SP_CASE_NOT_FOUND))
         self._compile(case.otherwise or (), scope)
         self._place(end)
 

@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import Catalog, ColumnType, View
 from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.tree import FunctionSite
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import volatility_of
@@ -60,9 +60,9 @@ async def evaluate(
             invocation.store(variable, argument)
         with _enter(routine, services, ctx, busy):
             async for _ in invocation.run():
-                raise mysql_error(1415, "function")
+                raise mysql_error(ER.SP_NO_RETSET, "function")
             if not invocation.frame.has_returned:
-                raise mysql_error(1321, f"{routine.database}.{routine.name}")
+                raise mysql_error(ER.SP_NORETURNEND, f"{routine.database}.{routine.name}")
             return _convert_result(program.result.type, text, invocation.frame.get(program.result.number), ctx)
 
 

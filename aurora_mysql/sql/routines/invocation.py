@@ -14,7 +14,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.types import ProgramOptions, RaisedCondition
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext, Warning_
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, OutParameters, ResultSet
@@ -81,7 +81,7 @@ class Invocation(Variables):
             except MySQLError as error:
                 self.ctx.row_count = -1
                 raised = RaisedCondition("Error", error.errno, error.sqlstate, error.message)
-                if error.errno == 1317 or not self.frame.try_handle(position, raised):
+                if error.errno == ER.QUERY_INTERRUPTED or not self.frame.try_handle(position, raised):
                     raise
 
     async def _run_until_declined(self, time_slice: TimeSlice) -> StepKind | None:
@@ -139,7 +139,9 @@ class Invocation(Variables):
     def _keep_if_final(self, warnings: Sequence[Warning_]) -> None:
         if self.frame.position in self._program.flow.final_positions:
             # The core passes on neither notes nor "no data", and a procedure must behave alike wherever it runs.
-            self.final_warnings = [one for one in warnings if one.level == "Warning" and one.errno != 1329]
+            self.final_warnings = [
+                one for one in warnings if one.level == "Warning" and one.errno != ER.SP_FETCH_NO_DATA
+            ]
 
     async def _run_task(self, task: Task) -> None:
         warning_count = len(self.ctx.warnings)
@@ -206,27 +208,27 @@ class Invocation(Variables):
     async def _select_into(self, task: Sql, result: ResultSet) -> None:
         targets, rows = task.into, await fetch_rows(result, 2)
         if len(targets) != len(result.columns):
-            raise mysql_error(1222)
+            raise mysql_error(ER.WRONG_NUMBER_OF_COLUMNS_IN_SELECT)
         if len(rows) > 1:
-            raise mysql_error(1172)
+            raise mysql_error(ER.TOO_MANY_ROWS)
         if rows:
             if not any(name.startswith("@") for name in targets):
                 check_selected_values(self.ctx, task.statement)
             self.assign_row(targets, rows[0], result.columns)
         else:
-            self.ctx.warn("Warning", 1329, mysql_error(1329).message)
+            self.ctx.warn("Warning", ER.SP_FETCH_NO_DATA, mysql_error(ER.SP_FETCH_NO_DATA).message)
         self.ctx.row_count = len(rows)
 
     async def _use_cursor(self, use: CursorUse) -> None:
         columns = self.frame.get_cursor_columns(use.number)
         if (use.step.action == "OPEN") != (columns is None):
-            raise mysql_error(1326 if columns is None else 1325)
+            raise mysql_error(ER.SP_CURSOR_NOT_OPEN if columns is None else ER.SP_CURSOR_ALREADY_OPEN)
         if columns is None:
             await self._open_cursor(use)
         elif (row := self.frame.fetch(use.number)) is None:
-            raise mysql_error(1329)
+            raise mysql_error(ER.SP_FETCH_NO_DATA)
         elif len(row) != len(use.step.into):
-            raise mysql_error(1328)
+            raise mysql_error(ER.SP_WRONG_NO_OF_FETCH_ARGS)
         else:
             self.assign_row(use.step.into, row, columns)
 
@@ -235,7 +237,7 @@ class Invocation(Variables):
         assert isinstance(result, ResultSet)
         rows, time_slice = await fetch_rows(result, _MAX_CURSOR_ROWS + 1), TimeSlice(self.ctx)
         if len(rows) > _MAX_CURSOR_ROWS:
-            raise mysql_error(1114, f"cursor {use.step.name}")
+            raise mysql_error(ER.RECORD_FILE_FULL, f"cursor {use.step.name}")
         count = _CURSOR_VALUES_PER_SLICE // len(result.columns) + 1
         for start in range(0, len(rows) + 1, count):
             self.frame.add_cursor_rows(use.number, result.columns, list(map(tuple, rows[start : start + count])))
@@ -256,7 +258,7 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
     for parameter, variable, argument in zip(program.parameters, program.flow.variables, arguments, strict=False):
         if parameter.mode != "IN":
             if not (argument.is_placeholder or argument.is_user_variable or caller.find_target(argument.source)):
-                raise mysql_error(1414, variable.number + 1, f"{routine.database}.{routine.name}")
+                raise mysql_error(ER.SP_NOT_VAR_ARG, variable.number + 1, f"{routine.database}.{routine.name}")
             outputs.append((variable, argument))
         if parameter.mode != "OUT":
             value = await caller.evaluate(argument.source, variable.type) if argument.value is None else argument.value
@@ -265,7 +267,7 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
         async with aclosing(callee.run()) as results:
             async for result in results:
                 if caller.tx is not None:
-                    raise mysql_error(1415, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
+                    raise mysql_error(ER.SP_NO_RETSET, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
                 yield result
     if isinstance(caller, Invocation):
         caller.callee_warnings = callee.final_warnings

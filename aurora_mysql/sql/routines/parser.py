@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.grammar.statements import check_expression, check_setting, check_text
 from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
@@ -60,7 +60,7 @@ def parse_parameters(source: str, kind: str, *, is_new: bool = False) -> list[Pa
         mode = (cur.accept_any("IN", "OUT", "INOUT") or "IN") if kind == "PROCEDURE" else "IN"
         name = cur.expect_ident().lower()
         if any(p.name == name for p in parameters):
-            raise mysql_error(1330, name)
+            raise mysql_error(ER.SP_DUP_PARAM, name)
         parameters.append(Parameter(name, parse_type(cur), mode))
         if not cur.accept_op(","):
             cur.expect_end()
@@ -103,7 +103,7 @@ class BodyParser:
         body = self._node()
         self.cur.expect_end()
         if self._kind == "FUNCTION" and not self.has_return:
-            raise mysql_error(1320, "")
+            raise mysql_error(ER.SP_NORETURN, "")
         return body
 
     # --- statements ------------------------------------------------------------------------------------------
@@ -153,7 +153,7 @@ class BodyParser:
         name = self.cur.expect_ident().lower()
         self.cur.expect_op(":")
         if any(name == enclosing for enclosing, _ in self._labels[self._first_label :]):
-            raise mysql_error(1309, name)
+            raise mysql_error(ER.SP_LABEL_REDEFINE, name)
         return name
 
     def _end_label(self, label: str) -> None:
@@ -161,7 +161,7 @@ class BodyParser:
         if token is not None and token.kind in ("word", "ident") and token.upper != "UNTIL":
             self.cur.next()
             if str(token.value).lower() != label:
-                raise mysql_error(1310, token.value)
+                raise mysql_error(ER.SP_LABEL_MISMATCH, token.value)
 
     def _block(self, label: str) -> Block:
         cur = self.cur
@@ -192,7 +192,7 @@ class BodyParser:
             cur.expect_word("HANDLER", "FOR")
             conditions = cur.parse_list(lambda: self._condition(named=True))
             if any(one in handler.conditions for handler in block.handlers for one in conditions):
-                self.extensions.append(extension(1413, "A second handler for a condition in one block"))
+                self.extensions.append(extension(ER.SP_DUP_HANDLER, "A second handler for a condition in one block"))
             outer, self._first_label = self._first_label, len(self._labels)
             block.handlers.append(Handler(exits, conditions, self._node()))
             self._first_label = outer
@@ -201,33 +201,33 @@ class BodyParser:
         if cur.accept_word("CONDITION"):
             cur.expect_word("FOR")
             if block.cursors or block.handlers:
-                raise mysql_error(1337)
+                raise mysql_error(ER.SP_VARCOND_AFTER_CURSHNDLR)
             if name in self._conditions[-1]:
-                raise mysql_error(1332, name)
+                raise mysql_error(ER.SP_DUP_COND, name)
             self._conditions[-1][name] = self._condition(named=False)
             return
         if cur.accept_word("CURSOR"):
             cur.expect_word("FOR")
             if block.handlers:
-                raise mysql_error(1338)
+                raise mysql_error(ER.SP_CURSOR_AFTER_HANDLER)
             if name in self._cursors[-1]:
-                raise mysql_error(1333, name)
+                raise mysql_error(ER.SP_DUP_CURS, name)
             statement, into = self._statement()
             if into:
-                self.extensions.append(extension(1323, "INTO in a cursor"))
+                self.extensions.append(extension(ER.SP_BAD_CURSOR_SELECT, "INTO in a cursor"))
             if statement.type not in QUERY_TYPES:
-                raise mysql_error(1064, statement.text[:80], 1)
+                raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
             self._cursors[-1].add(name)
             block.cursors.append(Cursor(name, statement))
             return
         if block.cursors or block.handlers:
-            raise mysql_error(1337)
+            raise mysql_error(ER.SP_VARCOND_AFTER_CURSHNDLR)
         names = [name]
         while cur.accept_op(","):
             names.append(cur.expect_ident().lower())
         for variable in names:
             if variable in self._names[-1]:
-                raise mysql_error(1331, variable)
+                raise mysql_error(ER.SP_DUP_VAR, variable)
             self._names[-1].add(variable)
         kind = parse_type(cur)
         default = self._expression() if cur.accept_word("DEFAULT") else "NULL"
@@ -242,7 +242,7 @@ class BodyParser:
             cur.accept_word("VALUE")
             state = cur.expect_string()
             if len(state) != 5 or state.startswith("00"):
-                raise mysql_error(1407, state)
+                raise mysql_error(ER.SP_BAD_SQLSTATE, state)
             return Condition("sqlstate", state.upper())
         if named:
             if cur.accept_word("NOT", "FOUND"):
@@ -258,7 +258,7 @@ class BodyParser:
         for scope in reversed(self._conditions):
             if name.lower() in scope:
                 return scope[name.lower()]
-        raise mysql_error(1319, name)
+        raise mysql_error(ER.SP_COND_MISMATCH, name)
 
     def _if(self) -> Case:
         cur = self.cur
@@ -309,14 +309,14 @@ class BodyParser:
         leave = self.cur.next().upper == "LEAVE"
         label = self.cur.expect_ident().lower()
         if not any(label == enclosing and (leave or is_loop) for enclosing, is_loop in self._labels):
-            raise mysql_error(1308, "LEAVE" if leave else "ITERATE", label)
+            raise mysql_error(ER.SP_LILABEL_MISMATCH, "LEAVE" if leave else "ITERATE", label)
         if all(label != enclosing for enclosing, _ in self._labels[self._first_label :]):
-            self.extensions.append(extension(1308, "A jump out of a handler"))
+            self.extensions.append(extension(ER.SP_LILABEL_MISMATCH, "A jump out of a handler"))
         return Jump(leave, label)
 
     def _return(self) -> Return:
         if self._kind != "FUNCTION":
-            raise mysql_error(1313)
+            raise mysql_error(ER.SP_BADRETURN)
         self.cur.expect_word("RETURN")
         self.has_return = True
         return Return(self._expression())
@@ -331,7 +331,7 @@ class BodyParser:
                 cur.accept_word("FROM")
         name = cur.expect_ident().lower()
         if not any(name in scope for scope in self._cursors):
-            raise mysql_error(1324, name)
+            raise mysql_error(ER.SP_CURSOR_MISMATCH, name)
         into: list[str] = []
         if action == "FETCH":
             cur.expect_word("INTO")
@@ -345,7 +345,7 @@ class BodyParser:
         if not resignal or not (cur.peek_word("SET") or cur.peek_op(";") or cur.at_end):
             condition = self._condition(named=False) if cur.peek_word("SQLSTATE") else self._named_condition()
             if condition.kind != "sqlstate":
-                raise mysql_error(1646)
+                raise mysql_error(ER.SIGNAL_BAD_CONDITION_TYPE)
         items: dict[str, str] = {}
         if cur.accept_word("SET"):
             while True:
@@ -354,7 +354,7 @@ class BodyParser:
                     raise cur.syntax_error()
                 cur.expect_op("=")
                 if name in items:
-                    self.extensions.append(extension(1641, "A repeated item of a condition"))
+                    self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
                 items[name] = self._expression(",")
                 if not cur.accept_op(","):
                     break
@@ -382,7 +382,7 @@ class BodyParser:
 
     def _resolve_local(self, name: str) -> str:
         if not any(name.lower() in scope for scope in self._names):
-            raise mysql_error(1327, name)
+            raise mysql_error(ER.SP_UNDECLARED_VAR, name)
         return name.lower()
 
     def _set(self) -> Node:
@@ -401,7 +401,7 @@ class BodyParser:
             row: str | None = None
             if self._kind == "TRIGGER" and name in ("new", "old") and dot is not None and dot.text == "." and column:
                 if name == "old":
-                    raise mysql_error(1362, "OLD", "")
+                    raise mysql_error(ER.TRG_CANT_CHANGE_ROW, "OLD", "")
                 cur.position += 3
                 row, name = "NEW", str(column.value)
             elif any(name in scope for scope in self._names) and dot is not None and dot.text in ("=", ":="):
@@ -470,7 +470,7 @@ class BodyParser:
             raise self.cur.syntax_error()
         statement = statements[0]
         if statement.type in FORBIDDEN_STATEMENTS:
-            raise mysql_error(1314, statement.type)
+            raise mysql_error(ER.SP_BADSTATEMENT, statement.type)
         if statement.type in (*PARAMETERIZED_STATEMENTS, "CALL", "DO") and not {"OUTFILE", "DUMPFILE"} & set(
             map(str.upper, statement.tokens)
         ):
@@ -478,7 +478,7 @@ class BodyParser:
         elif statement.type not in PREPARABLE and statement.type not in DYNAMIC_SQL:
             self._check(check_text, source)  # Not a known statement: report the syntax error.
         if self._kind == "EVENT" and is_event_definition(statement.tokens):
-            raise mysql_error(1576)
+            raise mysql_error(ER.EVENT_RECURSION_FORBIDDEN)
         if self._kind in ("FUNCTION", "TRIGGER"):
             check_nested_statement(statement, self._kind)
         into: list[str] = []
@@ -489,5 +489,5 @@ class BodyParser:
     def _sql(self) -> Sql:
         statement, into = self._statement()
         if self._kind in ("FUNCTION", "TRIGGER") and returns_rows(statement) and not into:
-            raise mysql_error(1415, self._kind.lower())
+            raise mysql_error(ER.SP_NO_RETSET, self._kind.lower())
         return Sql(statement, into)

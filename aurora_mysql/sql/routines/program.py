@@ -9,7 +9,7 @@ from functools import lru_cache
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.stored_programs import Creation, Event, Routine, Trigger
-from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
@@ -108,20 +108,22 @@ def program_context(
     """
     kind, database, program = name
     if name in ctx.programs and kind != "PROCEDURE":
-        raise mysql_error(1424)
+        raise mysql_error(ER.SP_NO_RECURSION)
     max_recursion = int(ctx.variables.get("max_sp_recursion_depth", 0))
     if ctx.programs.count(name) > max_recursion:
-        raise mysql_error(1456, max_recursion, program)
+        raise mysql_error(ER.SP_RECURSION_LIMIT, max_recursion, program)
     if len(ctx.programs) >= _MAX_DEPTH:
         raise MySQLError(
-            1456, "HY000", f"Recursive limit {_MAX_DEPTH} (of all nested programs) was exceeded for routine {program}"
+            ER.SP_RECURSION_LIMIT,
+            "HY000",
+            f"Recursive limit {_MAX_DEPTH} (of all nested programs) was exceeded for routine {program}",
         )
     user, roles = ctx.user, ctx.roles
     if as_definer:
         account, _, host = creation.definer.rpartition("@")
         definer = catalog.users.get((account, host))
         if definer is None:
-            raise mysql_error(1449, account, host)
+            raise mysql_error(ER.NO_SUCH_USER, account, host)
         user, roles = definer, definer.default_roles
     saved = ctx.user, ctx.roles, ctx.database, ctx.settings.sql_mode_text
     ctx.programs.append(name)

@@ -11,7 +11,7 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, ColumnType, Table
 from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.core._native import Frame
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 
@@ -36,9 +36,9 @@ class TriggerRows:
 
     def _require_position(self, row: str, column: str) -> int:
         if row == MISSING_ROWS.get(self.trigger.event):
-            raise mysql_error(1363, row.upper(), f"on {self.trigger.event}")
+            raise mysql_error(ER.TRG_NO_SUCH_ROW_IN_TRG, row.upper(), f"on {self.trigger.event}")
         if (position := self.find_position((row, column))) is None:
-            raise mysql_error(1054, column, row.upper())
+            raise mysql_error(ER.BAD_FIELD_ERROR, column, row.upper())
         return position
 
     def resolve(self, row: str, column: str, frame: Frame, ctx: SessionContext) -> tuple[int, ColumnType, Value]:
@@ -54,7 +54,7 @@ class TriggerRows:
         """Return the position of a column of NEW that the trigger may assign. Raises 1054, 1143, 1362, 1363."""
         position = self._require_position("new", column)
         if self.trigger.timing != "BEFORE":
-            raise mysql_error(1362, "NEW", "after ")
+            raise mysql_error(ER.TRG_CANT_CHANGE_ROW, "NEW", "after ")
         self.check_privilege("UPDATE", column)
         return position
 

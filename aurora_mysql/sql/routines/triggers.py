@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, Table
 from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.core.programs.routines import Site, TriggerEvent
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.plan import PlanContext
@@ -75,7 +75,7 @@ class TableTriggers:
                 for number, row, position in places:
                     invocation.frame.set(number, row[position])
                 async for _ in invocation.run():
-                    raise mysql_error(1415, "trigger")
+                    raise mysql_error(ER.SP_NO_RETSET, "trigger")
                 for number, row, position in places if timing == "BEFORE" else ():
                     row[position] = invocation.frame.get(number)
         return tuple(values["new"])
@@ -125,12 +125,12 @@ def check_row_references(trigger: Trigger, table: Table) -> None:
     mode = parse_sql_mode(trigger.creation.sql_mode)
     for row, column in referenced_names(escape_backslashes(trigger.body, mode), SqlMode.ANSI_QUOTES in mode):
         if row and row == missing:
-            raise mysql_error(1363, row.upper(), f"on {trigger.event}")
+            raise mysql_error(ER.TRG_NO_SUCH_ROW_IN_TRG, row.upper(), f"on {trigger.event}")
         if row and (column not in table.position or column == HIDDEN_KEY):
-            raise mysql_error(1054, column, row.upper())
+            raise mysql_error(ER.BAD_FIELD_ERROR, column, row.upper())
 
 
 def check_not_busy(table: Table, ctx: SessionContext) -> None:
     """Raise 1442 if a trigger or function writes a table that the invoking statement is using."""
     if ctx.busy_tables and (table.database, table.name) in ctx.busy_tables:
-        raise mysql_error(1442, table.name)
+        raise mysql_error(ER.CANT_UPDATE_USED_TABLE_IN_SF_OR_TRG, table.name)

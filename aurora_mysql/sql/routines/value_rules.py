@@ -6,13 +6,22 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import pairwise
 
-from aurora_mysql.errors import ERRORS, MySQLError
+from aurora_mysql.errors import ER, ERRORS, MySQLError
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
 #: The warnings about an expression's value that strict mode turns into errors.
-_STRICT_WARNINGS = frozenset((1260, 1292, 1365, 1411, 1441, 3020))
+_STRICT_WARNINGS = frozenset(
+    (
+        ER.CUT_VALUE_GROUP_CONCAT,
+        ER.TRUNCATED_WRONG_VALUE,
+        ER.DIVISION_BY_ZERO,
+        ER.WRONG_VALUE_FOR_TYPE,
+        ER.DATETIME_FUNCTION_OVERFLOW,
+        ER.INVALID_ARGUMENT_FOR_LOGARITHM,
+    )
+)
 _DIVISIONS = word_set("/ % DIV MOD")
 _AGGREGATES = word_set("COUNT SUM AVG MIN MAX GROUP_CONCAT OVER")
 
@@ -51,7 +60,7 @@ def check_selected_values(ctx: SessionContext, query: Statement) -> None:
     if any(word in _AGGREGATES and following == "(" for word, following in pairwise(words)):
         return
     for warning in list(ctx.warnings):
-        if warning.errno == 1365:
+        if warning.errno == ER.DIVISION_BY_ZERO:
             is_from_item = bool(items & _DIVISIONS) and not clauses & _DIVISIONS
         else:
             may_compare = not (

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.core._native import Frame
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
@@ -118,7 +118,7 @@ class Variables:
         elif (variable := self.names.get(name)) is not None:
             self.store(variable, value)
         else:
-            raise mysql_error(1327, name)
+            raise mysql_error(ER.SP_UNDECLARED_VAR, name)
 
     def assign_name(self, name: Name, value: Value) -> None:
         """Set a variable or a column of NEW."""

@@ -16,7 +16,7 @@ from aurora_mysql.engine.transaction.locking import (
     wait_for_lock,
 )
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run, TableSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -39,7 +39,7 @@ _MAX_LIST_WORK = 200_000_000
 #: The number of rows that DuckDB may supply for a search: to a statement's own program, and to one that only locks.
 _MAX_SUPPLIED_ROWS = 5_000, 200_000
 #: The errors of locks and of KILL. Other errors of a program that only locks are left to the statement.
-_WAIT_ERRORS = (1205, 1213, 1317, 3572)
+_WAIT_ERRORS = (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK, ER.QUERY_INTERRUPTED, ER.LOCK_NOWAIT)
 
 
 async def read_with_locks(
@@ -149,7 +149,7 @@ class _Runner:
                 return attempt.found
             await effects.undo()
             passes, follows_pass = passes + 1, True
-        raise mysql_error(1205)
+        raise mysql_error(ER.LOCK_WAIT_TIMEOUT)
 
     def _give_up(self, reason: DuckDbReason) -> Found | None:
         note_duckdb_reason(self._run.ctx, reason)
@@ -172,7 +172,7 @@ class _Runner:
         """Return True once a pass can go on after a lock wait, or after indexing a slice of others' rows."""
         if attempt.declined == "lock_wait":
             if not attempt.execution.is_queued:
-                raise mysql_error(3572)
+                raise mysql_error(ER.LOCK_NOWAIT)
             await wait_for_lock(self._tx)
         elif attempt.declined == "bulk_rows":
             await TimeSlice(self._run.ctx).yield_now()

@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import ReadPlan
 from aurora_mysql.sql.parse.samples import require_unpacked
 from aurora_mysql.sql.result import Batch, EncodedResult, EncodedRows, ResultSet
 from aurora_mysql.sql.run.row_runner import RowRun
 from aurora_mysql.util.closing_stream import ClosingStream, close
-
-#: A plan with wide decimals may succeed after this error.
-_OUT_OF_RANGE = 1690
 
 
 def start_stream(run: RowRun, general: ReadPlan, result: EncodedResult) -> None:
@@ -50,7 +47,7 @@ async def _read_rest(run: RowRun, general: ReadPlan, result: EncodedResult, sent
             sent += len(packets)
             yield packets
     except (RestartInDuckDB, MySQLError) as error:
-        if isinstance(error, MySQLError) and error.errno != _OUT_OF_RANGE:
+        if isinstance(error, MySQLError) and error.errno != ER.DATA_OUT_OF_RANGE:
             raise
         await run.give_up()
     else:
@@ -73,17 +70,17 @@ async def _repeat(run: RowRun, general: ReadPlan, result: EncodedResult) -> Resu
     try:
         repeated = await general.run_packed(run.ctx, run.tx, require_unpacked(run.attempt.run.params))
     except (StalePlanError, MySQLError) as error:
-        if isinstance(error, MySQLError) and error.errno != _OUT_OF_RANGE:
+        if isinstance(error, MySQLError) and error.errno != ER.DATA_OUT_OF_RANGE:
             raise
         # A reader takes no metadata locks, and a new plan for an altered table may have another order.
         if result.rerun is None or not all(run.tx.engine.is_current(use.table) for use in run.program.tables):
-            raise mysql_error(1412) from None
+            raise mysql_error(ER.TABLE_DEF_CHANGED) from None
         await run.give_up()
         repeated = await result.rerun(run.tx)
     assert isinstance(repeated, ResultSet | EncodedResult)
     if [one.type_code for one in repeated.columns] != [one.type_code for one in result.columns]:
         await close(repeated.rows)
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
     return repeated
 
 

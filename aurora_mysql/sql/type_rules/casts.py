@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -42,21 +42,21 @@ def derive_cast_type(
         return _make_decimal(size if any(sizes) else 10, sizes[1] if len(sizes) > 1 else 0)
     if target in types.TEMPORAL:
         if size > _MAX_SECOND_DIGITS:
-            raise mysql_error(1426, size, "CAST", _MAX_SECOND_DIGITS)
+            raise mysql_error(ER.TOO_BIG_PRECISION, size, "CAST", _MAX_SECOND_DIGITS)
         zero = t.zero if t.temporal else types.zero_date_level(settings.date_rules)
         return SqlType(target, scale=0 if target == "date" else size, zero=0 if target == "time" else zero)
     if target == "binary" and size > MAX_CAST_LENGTH:
-        raise mysql_error(1439, "cast as char", MAX_CAST_LENGTH)
+        raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, "cast as char", MAX_CAST_LENGTH)
     return types.INT if target == "year" else _FIXED_TYPES[target]
 
 
 def _make_decimal(precision: int, scale: int) -> SqlType:
     if scale > types.MAX_SCALE:
-        raise mysql_error(1425, scale, "", types.MAX_SCALE)
+        raise mysql_error(ER.TOO_BIG_SCALE, scale, "", types.MAX_SCALE)
     if precision > MAX_WIDE_DIGITS:
-        raise mysql_error(1426, precision, "", MAX_WIDE_DIGITS)
+        raise mysql_error(ER.TOO_BIG_PRECISION, precision, "", MAX_WIDE_DIGITS)
     if scale > precision:
-        raise mysql_error(1427, "")
+        raise mysql_error(ER.M_BIGGER_THAN_D, "")
     return SqlType("wide" if precision > types.MAX_DIGITS else "decimal", precision, scale)
 
 

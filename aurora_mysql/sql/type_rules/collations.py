@@ -17,7 +17,7 @@ from aurora_mysql.catalog.collations.keys import (
     is_case_sensitive,
     is_language_collation,
 )
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
@@ -78,9 +78,11 @@ def comparison_collation(operands: Sequence[Typed], operation: str, connection: 
     if level != NONE:
         return connection if level == COERCIBLE and not any(e.type.coercible for e in operands) else collation
     if len(operands) > 3:
-        raise mysql_error(1271, operation)
+        raise mysql_error(ER.CANT_AGGREGATE_NCOLLATIONS, operation)
     details = [x for e in operands for x in (e.type.collation or connection, _NAMES[coercibility_of(e)])]
-    raise mysql_error(1267 if len(operands) == 2 else 1270, *details, operation)
+    raise mysql_error(
+        ER.CANT_AGGREGATE_2COLLATIONS if len(operands) == 2 else ER.CANT_AGGREGATE_3COLLATIONS, *details, operation
+    )
 
 
 def is_ci(collation: str | None) -> bool:
@@ -140,7 +142,13 @@ def find_literal_conflict(operands: Sequence[Typed], operation: str) -> MySQLErr
     if reduce(merge_collations, named)[1] != NONE:
         return None
     details = [x for name, level in named for x in (name, _NAMES[level])] if len(named) <= 3 else []
-    return mysql_error({2: 1267, 3: 1270}.get(len(named), 1271), *details, operation)
+    return mysql_error(
+        {2: ER.CANT_AGGREGATE_2COLLATIONS, 3: ER.CANT_AGGREGATE_3COLLATIONS}.get(
+            len(named), ER.CANT_AGGREGATE_NCOLLATIONS
+        ),
+        *details,
+        operation,
+    )
 
 
 def as_searched(e: Typed) -> Typed:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: The number of leading arguments that are documents, or None if all are.
@@ -23,6 +23,8 @@ def list_refusals(function: str, arguments: Sequence[SqlType]) -> Iterator[MySQL
     """Yield MySQL's error for each document that is neither JSON nor text."""
     for position, t in enumerate(arguments[: DOCUMENT_COUNTS[function]], 1):
         if t.kind == "binary":
-            yield mysql_error(3144, "binary")
+            yield mysql_error(ER.INVALID_JSON_CHARSET, "binary")
         elif t.kind not in ("string", "json", "null"):
-            yield mysql_error(3064 if function.endswith("quote") else 3146, position, function)
+            yield mysql_error(
+                ER.INCORRECT_TYPE if function.endswith("quote") else ER.INVALID_TYPE_FOR_JSON, position, function
+            )

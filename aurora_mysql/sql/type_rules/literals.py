@@ -11,7 +11,7 @@ from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
 from aurora_mysql.catalog.values.text_format import format_time
 from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS
 from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME, DateRules
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.result import CollatedText, Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import wide
@@ -78,7 +78,7 @@ class TemporalLiteral:
         tz = None if self.kind == "date" else self.tz
         parsed = parse_time(str(value), tz) if self.kind == "time" else read_moment(str(value), self.rules, tz)[0]
         if parsed is None:
-            raise mysql_error(1525, self.kind.upper(), value)
+            raise mysql_error(ER.WRONG_VALUE, self.kind.upper(), value)
         if self.kind == "date" and isinstance(parsed, dt.datetime) and parsed.time() == dt.time(0):
             return parsed.date()
         return parsed

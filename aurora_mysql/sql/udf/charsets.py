@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.collations.latin1 import LATIN1
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_session
 from aurora_mysql.sql.udf.registry import udf
 
@@ -25,7 +26,7 @@ def legacy_text(data: bytes, charset: str, warn: int) -> str | None:
     try:
         return data.decode(NON_UTF8_CODECS[charset])
     except UnicodeDecodeError as error:
-        conversion_warning(warn, 1300, _describe_malformed(charset, data, error.start))
+        conversion_warning(warn, ER.INVALID_CHARACTER_STRING, _describe_malformed(charset, data, error.start))
         return None
 
 
@@ -35,7 +36,7 @@ def utf8_text(data: bytes, charset: str, is_strict: bool, warn: int) -> str | No
     try:
         return data.decode()
     except UnicodeDecodeError as error:
-        warn_session(warn, 1300, _describe_malformed(charset, data, error.start))
+        warn_session(warn, ER.INVALID_CHARACTER_STRING, _describe_malformed(charset, data, error.start))
         return None if is_strict else data[: error.start].decode()
 
 

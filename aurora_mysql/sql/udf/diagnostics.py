@@ -11,7 +11,7 @@ import itertools
 from collections.abc import Callable
 from weakref import WeakValueDictionary
 
-from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.udf.registry import udf
 
 _tokens = itertools.count(1)
@@ -71,7 +71,7 @@ def end_if_killed(token: int) -> None:
     """Raise 1317 if the statement of `token` was killed. UDFs that may take long for one row must call this."""
     session = _open.get(token)
     if session is not None and session.is_killed():
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
 
 
 # DuckDB folds calls with constant arguments even in branches that are not taken, so the UDFs below check the condition
@@ -82,28 +82,30 @@ def end_if_killed(token: int) -> None:
 def division_by_zero(token: int, divisor: float | None) -> None:
     """Return NULL, and warn if `divisor` is zero."""
     if divisor == 0:
-        conversion_warning(token, 1365, "Division by 0")
+        conversion_warning(token, ER.DIVISION_BY_ZERO, "Division by 0")
 
 
 @udf("my_check_sign", ["BOOLEAN", "BIGINT"], "BOOLEAN")
 def check_sign(is_negative: bool, token: int) -> None:
     """Return NULL, and warn if a difference of unsigned decimals is negative."""
     if is_negative:
-        conversion_warning(token, 1690, mysql_error(1690, "DECIMAL UNSIGNED", "expression").message)
+        conversion_warning(
+            token, ER.DATA_OUT_OF_RANGE, mysql_error(ER.DATA_OUT_OF_RANGE, "DECIMAL UNSIGNED", "expression").message
+        )
 
 
 @udf("my_no_log", ["BIGINT", "DOUBLE"], "DOUBLE", nulls=True)
 def no_logarithm(token: int, argument: float | None) -> None:
     """Return NULL, and warn if `argument` has no logarithm."""
     if argument is not None and argument <= 0:
-        conversion_warning(token, 3020, "Invalid argument for logarithm")
+        conversion_warning(token, ER.INVALID_ARGUMENT_FOR_LOGARITHM, "Invalid argument for logarithm")
 
 
 @udf("my_is_one_row", ["BIGINT", "BIGINT"], "BOOLEAN")
 def is_one_row(rows: int, token: int) -> bool:
     """Check a scalar subquery's row count in a statement with IGNORE, where several rows are only a warning."""
     if rows > 1:
-        conversion_warning(token, 1242, mysql_error(1242).message)
+        conversion_warning(token, ER.SUBQUERY_NO_1_ROW, mysql_error(ER.SUBQUERY_NO_1_ROW).message)
     return rows <= 1
 
 
@@ -112,5 +114,5 @@ def group_cut(joined: str, max_bytes: int, token: int) -> str:
     """Truncate GROUP_CONCAT's result to whole characters within `max_bytes`, and warn if it was longer."""
     raw = joined.encode()
     if len(raw) > max_bytes:
-        conversion_warning(token, 1260, mysql_error(1260, 1).message)
+        conversion_warning(token, ER.CUT_VALUE_GROUP_CONCAT, mysql_error(ER.CUT_VALUE_GROUP_CONCAT, 1).message)
     return raw[:max_bytes].decode(errors="ignore")

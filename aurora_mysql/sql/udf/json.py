@@ -12,7 +12,7 @@ from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_
 from aurora_mysql.catalog.values.json_incremental import load_json
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag, TaggedString, parse_tagged
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.registry import udf
 
 
@@ -38,7 +38,7 @@ def parse_argument(text: str, position: int, function: str) -> JsonNode:
     try:
         return parse_json(text)
     except JsonError as error:
-        raise mysql_error(3141, position, function, error.reason, error.position, "") from None
+        raise mysql_error(ER.INVALID_JSON_TEXT_IN_PARAM, position, function, error.reason, error.position, "") from None
 
 
 def parse_string(quoted: str, *, strict: bool = True) -> str:

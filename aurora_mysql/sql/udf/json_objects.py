@@ -6,7 +6,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.registry import vector_udf
 
 _ORDER = [("object", "ascending"), ("length", "ascending"), ("key", "ascending"), ("position", "descending")]
@@ -21,7 +21,7 @@ def json_objectagg(keys: pa.ChunkedArray, members: pa.ChunkedArray) -> pa.Array:
     lists = keys.combine_chunks()
     key = pc.list_flatten(lists).cast(pa.large_binary())
     if key.null_count:
-        raise mysql_error(3158)
+        raise mysql_error(ER.JSON_DOCUMENT_NULL_KEY)
     member = pc.list_flatten(members.combine_chunks()).cast(pa.large_string())
     columns = [pc.list_parent_indices(lists), pc.binary_length(key), key, np.arange(len(key)), member]
     table = pa.table(columns, ["object", "length", "key", "position", "member"]).sort_by(_ORDER).combine_chunks()

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Any, TypeGuard
 
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.json import parse_string
 from aurora_mysql.sql.udf.numeric import parse_clamped_integer
 from aurora_mysql.util.memoize import bounded_cache
@@ -38,13 +38,13 @@ def parse_path(path: str) -> tuple[Step, ...]:
     """Return the steps of a path. Raises 3143 if it is invalid."""
     path = path.strip()
     if not path.startswith("$"):
-        raise mysql_error(3143, 1, "")
+        raise mysql_error(ER.INVALID_JSON_PATH, 1, "")
     steps: list[Step] = []
     position = 1
     while position < len(path):
         match = _STEP.match(path, position)
         if match is None or not any(group is not None for group in match.groups()):
-            raise mysql_error(3143, position + 1, "")
+            raise mysql_error(ER.INVALID_JSON_PATH, position + 1, "")
         quoted, name, any_member, any_item, last, index, end_last, end_index, any_depth = match.groups()
         if end_last or end_index is not None:
             steps.append(("to", _index(last, index), _index(end_last, end_index)))
@@ -62,7 +62,7 @@ def _parse_key(quoted: str, position: int) -> str:
     try:
         return parse_string(f'"{quoted}"')
     except json.JSONDecodeError:
-        raise mysql_error(3143, position, "") from None
+        raise mysql_error(ER.INVALID_JSON_PATH, position, "") from None
 
 
 def _index(last: str | None, digits: str | None) -> int:
@@ -83,7 +83,7 @@ def parse_simple_path(path: str) -> tuple[SimpleStep, ...]:
     """Return the steps of a path to a single value. Raises 3149 if it has a wildcard or a range."""
     steps = parse_path(path)
     if not _are_simple(steps):
-        raise mysql_error(3149)
+        raise mysql_error(ER.INVALID_JSON_PATH_WILDCARD)
     return steps
 
 

@@ -13,7 +13,7 @@ from typing import Any
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString, strip_tags
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.json import loads, parse_argument
 from aurora_mysql.sql.udf.json_path import find
 from aurora_mysql.sql.udf.registry import udf
@@ -109,7 +109,7 @@ def _value(item: JsonNode, column: TableColumn) -> str | None:
         return "1" if matches else "0"
     if not matches:
         if column.on_empty == "error":
-            raise mysql_error(3665, column.name)
+            raise mysql_error(ER.MISSING_JSON_TABLE_VALUE, column.name)
         return None if column.on_empty == "null" else _default(column, column.on_empty[1])
     try:
         if len(matches) > 1 and column.kind != "json":
@@ -118,8 +118,11 @@ def _value(item: JsonNode, column: TableColumn) -> str | None:
     except _InvalidValue as problem:
         if column.on_error == "error":
             if isinstance(matches[0], dict | list) or len(matches) > 1:
-                raise mysql_error(3666, column.name) from None
-            raise mysql_error(3669 if isinstance(problem, _OutOfRange) else 3156, column.name) from None
+                raise mysql_error(ER.WRONG_JSON_TABLE_VALUE, column.name) from None
+            raise mysql_error(
+                ER.JT_VALUE_OUT_OF_RANGE if isinstance(problem, _OutOfRange) else ER.INVALID_JSON_VALUE_FOR_CAST,
+                column.name,
+            ) from None
         return None if column.on_error == "null" else _default(column, column.on_error[1])
 
 

@@ -9,7 +9,7 @@ import sys
 from decimal import ROUND_DOWN, ROUND_HALF_UP, Decimal, localcontext
 
 from aurora_mysql.catalog.values.text_format import format_fitted, format_fixed
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.registry import udf
 
@@ -36,7 +36,7 @@ def string_number(text: str, warn: int) -> float:
     """Convert a string in numeric context."""
     value, is_complete = leading_number(text)
     if not is_complete:
-        conversion_warning(warn, 1292, f"Truncated incorrect DOUBLE value: '{text[:128]}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect DOUBLE value: '{text[:128]}'")
     return value
 
 
@@ -69,12 +69,14 @@ def leading_decimal(text: str, precision: int, scale: int, warn: int) -> str:
     match = _LEADING_NUMBER.match(text)
     value = _parse_decimal(match.group(1)) if match else Decimal(0)
     if match is None or text[match.end() :].strip(string.whitespace) or _has_huge_exponent(match.group(1)):
-        conversion_warning(warn, 1292, f"Truncated incorrect DECIMAL value: '{text[:128]}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect DECIMAL value: '{text[:128]}'")
     with localcontext() as exact:
         exact.prec = 120
         limit = Decimal(10) ** (precision - scale) - Decimal(1).scaleb(-scale)
         if abs(value) > limit:
-            conversion_warning(warn, 1264, f"Out of range value for column 'CAST({text[:64]})' at row 1")
+            conversion_warning(
+                warn, ER.WARN_DATA_OUT_OF_RANGE, f"Out of range value for column 'CAST({text[:64]})' at row 1"
+            )
         value = max(-limit, min(limit, value))
         return format(value.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP), "f")
 
@@ -93,7 +95,7 @@ def _integer_prefix(text: str, warn: int) -> tuple[int, bool]:
     is_whole = match is not None and not text[match.end() :].strip(string.whitespace)
     is_exact = is_whole and -(2**63) <= value < 2**64
     if not is_exact:
-        conversion_warning(warn, 1292, f"Truncated incorrect INTEGER value: '{text[:128]}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect INTEGER value: '{text[:128]}'")
     return value, is_exact
 
 
@@ -103,7 +105,7 @@ def leading_integer(text: str, warn: int) -> int:
     value, is_exact = _integer_prefix(text, warn)
     if is_exact and value >= 2**63:
         message = "Cast to signed converted positive out-of-range integer to its negative complement"
-        conversion_warning(warn, 1105, message)
+        conversion_warning(warn, ER.UNKNOWN_ERROR, message)
     if value > 2**63 - 1:
         # A larger number keeps its 64 bits: CAST('18446744073709551615' AS SIGNED) is -1.
         value = min(value, 2**64 - 1) - 2**64
@@ -115,7 +117,9 @@ def leading_unsigned(text: str, warn: int) -> int:
     """Evaluate CAST(string AS UNSIGNED): the integer prefix, in two's complement if it is negative."""
     value, is_exact = _integer_prefix(text, warn)
     if is_exact and value < 0:
-        conversion_warning(warn, 1105, "Cast to unsigned converted negative integer to its positive complement")
+        conversion_warning(
+            warn, ER.UNKNOWN_ERROR, "Cast to unsigned converted negative integer to its positive complement"
+        )
     return min(value, 2**64 - 1) if value >= 0 else max(value, -(2**63)) + 2**64
 
 
@@ -134,7 +138,7 @@ def double_text(value: float, width: int = 331) -> str:
     if value == 0:
         return "0"
     if not math.isfinite(value):
-        raise mysql_error(1690, "DOUBLE", "expression")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", "expression")
     number = Decimal(repr(value))
     exponent = number.adjusted()
     if -15 <= exponent < 15 or (exponent == 15 and value % 1):

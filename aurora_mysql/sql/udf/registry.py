@@ -14,7 +14,7 @@ from typing import TypeVar
 import duckdb
 from duckdb import sqltypes
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.result import Value
 
 #: The parameter types and the result type of its registration say what a function takes and returns.
@@ -92,7 +92,7 @@ def _report_overflow(function: Udf) -> Udf:
         except (ArithmeticError, ValueError) as error:
             if all(math.isfinite(argument) for argument in arguments if isinstance(argument, float)):
                 raise
-            raise mysql_error(1690, "DOUBLE", "expression") from error
+            raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", "expression") from error
 
     return call
 

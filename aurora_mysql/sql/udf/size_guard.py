@@ -11,7 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.diagnostics import conversion_warning, end_if_killed, find_max_packet_bytes
 from aurora_mysql.sql.udf.registry import vector_udf
 from aurora_mysql.util.system_memory import available_bytes
@@ -44,7 +44,7 @@ def get_max_result_bytes(token: int) -> int:
 
 def _warn_too_long(function: str, token: int) -> bool:
     message = f"Result of {function}() was larger than max_allowed_packet ({get_max_result_bytes(token)}) - truncated"
-    conversion_warning(token, 1301, message)
+    conversion_warning(token, ER.WARN_ALLOWED_PACKET_OVERFLOWED, message)
     return True
 
 
@@ -89,11 +89,11 @@ def has_memory(sizes: pa.ChunkedArray, tokens: pa.ChunkedArray) -> pa.Array:
     """Return True for each row. Raises 1317 if the statement was killed, 1041 if memory is too short for `sizes`."""
     end_if_killed(tokens[0].as_py())
     if pc.sum(sizes, min_count=0).as_py() > available_bytes() // _MEMORY_DIVISOR:
-        raise mysql_error(1041)
+        raise mysql_error(ER.OUT_OF_RESOURCES)
     return pa.array(np.ones(len(sizes), dtype=bool))
 
 
 def check_memory(size: int) -> None:
     """Raise 1041 if `size` bytes are not available."""
     if size > min(_MAX_VECTOR_BYTES, available_bytes() // _MEMORY_DIVISOR):
-        raise mysql_error(1041)
+        raise mysql_error(ER.OUT_OF_RESOURCES)

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Sequence
 from weakref import WeakValueDictionary
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.registry import udf
 
@@ -80,7 +80,7 @@ class CallResults:
                 self._is_recording = False
             if self._is_recording:
                 if len(self._pending) + len(results) >= MAX_CALLS:
-                    raise mysql_error(1041)
+                    raise mysql_error(ER.OUT_OF_RESOURCES)
                 self._pending[key] = arguments
         return None
 

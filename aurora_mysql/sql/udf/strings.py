@@ -12,6 +12,7 @@ from aurora_mysql.catalog.collations.keys import (
 )
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.legacy.table_collation import get_table_collation
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
@@ -73,7 +74,7 @@ def weight_string(text: str, collation: str, length: int) -> bytes:
 def char_cast(text: str, length: int, warn: int) -> str:
     """Evaluate CAST(... AS CHAR(n))."""
     if len(text) > length:
-        conversion_warning(warn, 1292, f"Truncated incorrect CHAR({length}) value: '{text[:128]}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect CHAR({length}) value: '{text[:128]}'")
     return text[:length]
 
 
@@ -84,7 +85,7 @@ def binary_cast(data: bytes, length: int, warn: int) -> bytes | None:
         return None
     if len(data) > length:
         quoted = data[:128].decode("utf-8", "replace")
-        conversion_warning(warn, 1292, f"Truncated incorrect BINARY({length}) value: '{quoted}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect BINARY({length}) value: '{quoted}'")
     return data[:length].ljust(length, b"\0")
 
 

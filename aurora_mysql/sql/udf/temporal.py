@@ -17,6 +17,7 @@ from typing import TypeVar
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME, attach_zone, has_time_part, truncate_fraction
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.udf.diagnostics import conversion_warning, zone_of
 from aurora_mysql.sql.udf.numeric import double_text, leading_integer, leading_number_text, parse_clamped_integer
 from aurora_mysql.sql.udf.registry import udf
@@ -38,9 +39,9 @@ _Moment = TypeVar("_Moment", bound=dt.datetime | str | ZeroDate)
 def to_datetime(text: str, warn: int) -> dt.datetime | None:
     timestamp, whole = read_datetime(text, zone_of(warn))
     if timestamp is None:
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{text}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{text}'")
     elif not whole:
-        conversion_warning(warn, 1292, f"Truncated incorrect datetime value: '{text}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect datetime value: '{text}'")
     return timestamp
 
 
@@ -49,9 +50,9 @@ def to_datetime_or_zero(text: str, rules: int, warn: int) -> dt.datetime | str |
     """Convert like `to_datetime`, but also to a zero date if the bits `rules` allow it."""
     timestamp, whole = read_moment(text, DateRules.from_bits(rules), zone_of(warn))
     if timestamp is None:
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{text}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{text}'")
     elif not whole:
-        conversion_warning(warn, 1292, f"Truncated incorrect datetime value: '{text}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect datetime value: '{text}'")
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 
@@ -66,7 +67,7 @@ def datetime_field(timestamp: dt.datetime | str, name: str) -> int:
 def to_time(text: str, warn: int) -> dt.timedelta | None:
     value, whole = read_time(text, zone_of(warn))
     if not whole:
-        conversion_warning(warn, 1292, f"Truncated incorrect time value: '{text}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect time value: '{text}'")
     return value
 
 
@@ -79,7 +80,9 @@ def warn_zero_date(timestamp: dt.datetime | str, date: bool, warn: int) -> None:
     """Return NULL, and warn if the value is a zero date."""
     if isinstance(timestamp, str):
         zero = decode_zero_date(timestamp)
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{zero.date() if date else zero}'")
+        conversion_warning(
+            warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{zero.date() if date else zero}'"
+        )
 
 
 @udf("my_datetime_text", ["TIMESTAMP", "BIGINT"], "VARCHAR")
@@ -151,7 +154,7 @@ def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | N
     text = match.group(0).strip() if match else ""
     value = Decimal(leading_number_text(text))
     if match is None or not text or amount[match.end() :].strip(string.whitespace):
-        conversion_warning(warn, 1292, f"Truncated incorrect DECIMAL value: '{amount}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect DECIMAL value: '{amount}'")
     return _simple_unit(value, unit)
 
 
@@ -183,7 +186,7 @@ def date_add(timestamp: dt.datetime, amount: str, unit: str, sign: int, warn: in
             return shifted + dt.timedelta(microseconds=int(parts[1] * sign))
     except OverflowError:
         pass
-    conversion_warning(warn, 1441, "Datetime function: datetime field overflow")
+    conversion_warning(warn, ER.DATETIME_FUNCTION_OVERFLOW, "Datetime function: datetime field overflow")
     return None
 
 
@@ -191,7 +194,7 @@ def date_add(timestamp: dt.datetime, amount: str, unit: str, sign: int, warn: in
 def date_overflow(timestamp: dt.datetime | str, warn: int) -> None:
     """Return NULL, and warn if the value is beyond the year 9999."""
     if not isinstance(timestamp, dt.datetime):
-        conversion_warning(warn, 1441, "Datetime function: datetime field overflow")
+        conversion_warning(warn, ER.DATETIME_FUNCTION_OVERFLOW, "Datetime function: datetime field overflow")
 
 
 @udf("my_time_add", ["INTERVAL", "VARCHAR", "VARCHAR", "BIGINT", "BIGINT"], "INTERVAL")
@@ -309,7 +312,7 @@ def convert_zone(timestamp: _Moment, source: str, target: str) -> _Moment | dt.d
 def sec_to_time(seconds: float, warn: int) -> dt.timedelta:
     limit = MAX_TIME.total_seconds()
     if abs(seconds) > limit:
-        conversion_warning(warn, 1292, f"Truncated incorrect time value: '{double_text(seconds)}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect time value: '{double_text(seconds)}'")
     return dt.timedelta(seconds=max(-limit, min(limit, seconds)))
 
 

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import get_locale
 from aurora_mysql.sql.udf.registry import udf
@@ -140,9 +141,13 @@ def str_to_date(text: str, pattern: str, options: int, warn: int) -> dt.datetime
         elif 0 in (timestamp.year, timestamp.month, timestamp.day) and not DateRules.from_bits(options).zero:
             timestamp = None
     if timestamp is None:
-        conversion_warning(warn, 1411, f"Incorrect datetime value: '{text[:128]}' for function str_to_date")
+        conversion_warning(
+            warn, ER.WRONG_VALUE_FOR_TYPE, f"Incorrect datetime value: '{text[:128]}' for function str_to_date"
+        )
     elif rest.strip(string.whitespace):
-        conversion_warning(warn, 1292, f"Truncated incorrect {classify_pattern(pattern)} value: '{text[:128]}'")
+        conversion_warning(
+            warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect {classify_pattern(pattern)} value: '{text[:128]}'"
+        )
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 

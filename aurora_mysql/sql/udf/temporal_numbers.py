@@ -12,6 +12,7 @@ from decimal import Decimal
 from aurora_mysql.catalog.values.temporal_parser import as_datetime, time_of_day
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.numeric import leading_integer
 from aurora_mysql.sql.udf.registry import udf
@@ -24,7 +25,7 @@ def number_to_datetime(number: float | Decimal, warn: int) -> dt.datetime | None
     """Convert a number of the form YYMMDD, YYYYMMDD, YYMMDDhhmmss or YYYYMMDDhhmmss."""
     timestamp = None if number < 0 else parse_datetime(_spell(number))
     if timestamp is None:
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{to_text(number)}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{to_text(number)}'")
     return timestamp
 
 
@@ -64,7 +65,7 @@ def number_to_datetime_or_zero(number: float | Decimal, rules: int, warn: int) -
     """Convert like `number_to_datetime`, but also to a zero date if the bits `rules` allow it."""
     timestamp, _ = read_moment("" if number < 0 else _spell(number), DateRules.from_bits(rules))
     if timestamp is None:
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{to_text(number)}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{to_text(number)}'")
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 
@@ -82,7 +83,7 @@ def number_to_time(number: float | Decimal, warn: int) -> dt.timedelta | None:
         timestamp = number_to_datetime(number, warn)
         return None if timestamp is None else time_of(timestamp)
     if abs(int(number)) > _MAX_TIME_NUMBER:
-        conversion_warning(warn, 1292, f"Truncated incorrect time value: '{to_text(number)}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect time value: '{to_text(number)}'")
         return None
     return to_time(f"{number:.9f}".rstrip("0").rstrip("."), warn)
 
@@ -93,7 +94,7 @@ def number_to_year(number: int, warn: int) -> int | None:
     if 0 < number < 100:
         return number + (2000 if number < 70 else 1900)
     if number and not 1901 <= number <= 2155:
-        conversion_warning(warn, 1292, f"Truncated incorrect YEAR value: '{number}'")
+        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect YEAR value: '{number}'")
         return None
     return number
 
@@ -102,7 +103,7 @@ def number_to_year(number: int, warn: int) -> int | None:
 def string_to_year(text: str, warn: int) -> int | None:
     """Evaluate CAST(string AS YEAR). Unlike the number, the string '0' is 2000."""
     if not re.match(r"\s*[+-]?[0-9]", text, re.ASCII):
-        conversion_warning(warn, 1525, f"Incorrect YEAR value: '{text[:128]}'")
+        conversion_warning(warn, ER.WRONG_VALUE, f"Incorrect YEAR value: '{text[:128]}'")
         return None
     return number_to_year(leading_integer(text, warn) or 2000, warn)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal
 
 from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS, SCALE, from_bignum, to_bignum
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.registry import udf
 
 _EXACT = Context(prec=300)
@@ -14,7 +14,7 @@ _ROUNDINGS = {"round": ROUND_HALF_UP, "truncate": ROUND_DOWN, "floor": ROUND_FLO
 
 def _check_range(value: Decimal, operation: str) -> str:
     if value.adjusted() >= MAX_COMPUTED_DIGITS:
-        raise mysql_error(1690, "DECIMAL", operation)
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DECIMAL", operation)
     return to_bignum(value)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from itertools import pairwise
 
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.data_api.values import Parameter, encode_parameter
@@ -38,7 +38,11 @@ def bind_parameters(sql: str, parameter_sets: list[list[Params]]) -> tuple[str, 
 
 def restore_placeholders(error: MySQLError, sql: str) -> MySQLError:
     """Return the error of a prepared statement. A syntax error then quotes `sql`, with ``:name`` instead of ``?``."""
-    match = re.search(r"near '(.*\?.*)' at line [0-9]+$", error.message, re.DOTALL) if error.errno == 1064 else None
+    match = (
+        re.search(r"near '(.*\?.*)' at line [0-9]+$", error.message, re.DOTALL)
+        if error.errno == ER.PARSE_ERROR
+        else None
+    )
     if match is None:
         return error
     parts, names = _split_at_placeholders(sql)

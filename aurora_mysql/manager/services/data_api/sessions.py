@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
@@ -175,7 +175,7 @@ async def _run_until_deadline(session: Session, work: Callable[[SqlClient], Awai
     except OSError:
         # Clients repeat a request after a 5xx status, but this statement may have been committed.
         message = "The connection to the database was lost. A commit may or may not have happened."
-        raise convert_database_error(MySQLError(2013, "08S01", message)) from None
+        raise convert_database_error(MySQLError(ER.CR_SERVER_LOST, "08S01", message)) from None
 
 
 def _log_late_failure(task: asyncio.Task[T]) -> None:
@@ -236,6 +236,6 @@ async def _log_in(login: Login, writer: Target | None) -> SqlClient:
         try:
             return await SqlClient.connect(writer.port, header, user, password, login.database)
         except MySQLError as error:
-            if error.errno != 1045:
+            if error.errno != ER.ACCESS_DENIED_ERROR:
                 raise
     return await SqlClient.connect(writer.port, header, *login.credentials[-1], login.database)

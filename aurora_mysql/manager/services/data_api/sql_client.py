@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from pymysql.constants import CLIENT, COMMAND, FIELD_TYPE
 
 from aurora_mysql.catalog.passwords import CACHING_SHA2, NATIVE
-from aurora_mysql.errors import AuroraError, MySQLError, mysql_error
+from aurora_mysql.errors import ER, AuroraError, MySQLError, mysql_error
 from aurora_mysql.manager.services.data_api.values import (
     Cell,
     Column,
@@ -121,7 +121,7 @@ class SqlClient:
         try:
             for parameters in parameter_sets:
                 if len(parameters) != parameter_count:
-                    raise mysql_error(1210, "EXECUTE")
+                    raise mysql_error(ER.WRONG_ARGUMENTS, "EXECUTE")
                 self._send_command(COMMAND.COM_STMT_EXECUTE, _encode_execution(statement_id, parameters))
                 result = await self._read_results(is_binary=True)
                 results.append(result if keeps_rows else Result(insert_id=result.insert_id))
@@ -174,7 +174,7 @@ class SqlClient:
 
     async def _log_in(self, user: bytes, password: bytes, database: bytes) -> None:
         if b"\0" in user + database:
-            raise mysql_error(1043)
+            raise mysql_error(ER.HANDSHAKE_ERROR)
         greeting = Reader(await self._receive(), 1)
         greeting.null_terminated()
         self.connection_id, scramble, offered = struct.unpack("<I8sxH16x", greeting.take(31))

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import date, datetime, timedelta
 from decimal import Decimal, InvalidOperation
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.wire import Reader, malformed
 from aurora_mysql.sql.result import Value
@@ -110,7 +110,7 @@ def _check_double_param(value: float) -> float:
     """Return `value`, or raise 1367 for infinity and NaN, which a literal cannot express either."""
     if math.isfinite(value):
         return value
-    raise mysql_error(1367, "double", repr(value))
+    raise mysql_error(ER.ILLEGAL_VALUE_FOR_TYPE, "double", repr(value))
 
 
 def _read_datetime(reader: Reader, *, date_only: bool) -> Value:

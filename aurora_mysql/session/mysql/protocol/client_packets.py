@@ -6,7 +6,7 @@ import struct
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.charsets import charset_of_collation
 from aurora_mysql.session.mysql.protocol.wire import Reader, malformed
@@ -48,7 +48,7 @@ def parse_login(payload: bytes, server_capabilities: int) -> LoginRequest:
         raise malformed()
     capabilities, collation_id = _FIXED_FIELDS.unpack_from(payload)
     if not capabilities & constants.CLIENT_PROTOCOL_41:
-        raise mysql_error(1043)
+        raise mysql_error(ER.HANDSHAKE_ERROR)
     capabilities &= server_capabilities | constants.CLIENT_SSL
     reader = Reader(payload, start)
     if capabilities & constants.CLIENT_PLUGIN_AUTH_LENENC:

@@ -11,7 +11,7 @@ from collections import deque
 
 import zstandard
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.session.mysql.protocol import constants
 
 #: The level of each algorithm. A client's own choice is ignored, because a high level would stall other sessions.
@@ -68,9 +68,9 @@ class CompressedStream:
             else:
                 data = _zstd_decompressor.stream_reader(body).read(size + 1)
         except (zlib.error, zstandard.ZstdError) as error:
-            raise mysql_error(1157) from error
+            raise mysql_error(ER.NET_UNCOMPRESS_ERROR) from error
         if len(data) != size:
-            raise mysql_error(1157)
+            raise mysql_error(ER.NET_UNCOMPRESS_ERROR)
         return data
 
     def enqueue(self, packets: bytes | bytearray) -> None:

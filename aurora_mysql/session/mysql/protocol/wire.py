@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 
 #: Precomputed one-byte length prefixes.
@@ -45,7 +45,7 @@ def frames(payload: bytes, sequence: int) -> tuple[bytes, int]:
 
 def malformed() -> MySQLError:
     """Return the error for a truncated or inconsistent packet."""
-    return mysql_error(1835)
+    return mysql_error(ER.MALFORMED_PACKET)
 
 
 class Reader:

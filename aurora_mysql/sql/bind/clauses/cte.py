@@ -7,7 +7,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.order import bind_limit, order_by_row_number
 from aurora_mysql.sql.bind.clauses.recursive_parts import can_reject_rows, find_violation, list_references
 from aurora_mysql.sql.bind.clauses.set_operations import convert_branch, make_row_keys
@@ -31,7 +31,7 @@ def bind_with(
     for node in with_.expressions:
         alias, body, key, bind_again = node.args["alias"], node.this, CteKey(), None
         if alias.name.lower() in scope.ctes:
-            raise mysql_error(1066, alias.name)
+            raise mysql_error(ER.NONUNIQ_TABLE, alias.name)
         if is_recursive and list_references(body, alias.name):
             query = _bind_recursion(queries, body, alias, key, scope)
         else:
@@ -66,7 +66,12 @@ def _bind_recursion(
         parts.insert(0, seed)
         seed = seed.this
     if not parts or list_references(seed, name):
-        raise mysql_error(3574 if isinstance(body, exp.Union) else 3573, name)
+        raise mysql_error(
+            ER.CTE_RECURSIVE_REQUIRES_NONRECURSIVE_FIRST
+            if isinstance(body, exp.Union)
+            else ER.CTE_RECURSIVE_REQUIRES_UNION,
+            name,
+        )
     first, columns = queries.query(seed, scope), []
     for column, column_name in zip(first.columns, names := list_column_names(alias, first), strict=True):
         t = {"null": types.STRING, "float": types.DOUBLE}.get(column.type.kind) or column.type.without_declaration()
@@ -87,7 +92,7 @@ def _bind_recursion(
             query.reads_single_rows = False
         steps.append(queries.query(part.expression, scope))
         if len(steps[-1].columns) != len(columns):
-            raise mysql_error(1222)
+            raise mysql_error(ER.WRONG_NUMBER_OF_COLUMNS_IN_SELECT)
     # The row executor fills a CTE before it reads it, so it can't run a recursion that only LIMIT ends.
     if query.limit is None and query.reads_single_rows:
         keys = make_row_keys(new_row, columns) if is_distinct else ()

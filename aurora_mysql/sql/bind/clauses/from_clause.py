@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table, View
 from aurora_mysql.engine.rows.irregular_values import Irregular
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.cte import read_cte
 from aurora_mysql.sql.bind.clauses.json_table import bind_json_table
 from aurora_mysql.sql.bind.column_names import ColumnNames
@@ -70,11 +70,11 @@ def resolve_table(node: exp.Table, plan_ctx: PlanContext) -> Table:
         return source
     database = node.db or plan_ctx.database
     if isinstance(source, View):
-        raise mysql_error(1347, database, node.name, "BASE TABLE")
+        raise mysql_error(ER.WRONG_OBJECT, database, node.name, "BASE TABLE")
     message = f"The system table '{database}.{node.name}' is read-only"
     if database.lower() == "mysql" and node.name.lower() in _GRANT_TABLES:
         message += "; change accounts and privileges with GRANT, REVOKE, and CREATE, ALTER, RENAME or DROP USER"
-    raise MySQLError(1347, "HY000", message)
+    raise MySQLError(ER.WRONG_OBJECT, "HY000", message)
 
 
 def lookup_for_read(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
@@ -102,7 +102,7 @@ def lookup_relation(node: exp.Table, current: str, plan_ctx: PlanContext) -> Tab
     """Return the table or view that `node` names, by default in the database `current`. Raises 1046, 1146."""
     name, database = node.name, node.db or current
     if not database:
-        raise mysql_error(1046)
+        raise mysql_error(ER.NO_DB_ERROR)
     catalog = plan_ctx.catalog_of(node)
     source = catalog.tables.get((database, name)) or catalog.views.get((database, name))
     if source is not None:
@@ -110,18 +110,18 @@ def lookup_relation(node: exp.Table, current: str, plan_ctx: PlanContext) -> Tab
     virtual = plan_ctx.services.system_tables.find(database, name)
     if virtual is not None:
         return virtual
-    raise mysql_error(1146, database, name)
+    raise mysql_error(ER.NO_SUCH_TABLE, database, name)
 
 
 def partition_condition(table: Table | None, clause: exp.Expression) -> exp.Expression:
     """Return the condition for the rows of ``PARTITION (...)``. Raises 1735, 1747; 1235 for KEY partitioning."""
     if table is None or table.partitioning is None:
-        raise mysql_error(1747)
+        raise mysql_error(ER.PARTITION_CLAUSE_ON_NONPARTITIONED)
     conditions = []
     for partition in clause.expressions:
         path = table.partitioning.find_path(partition.name)
         if path is None:
-            raise mysql_error(1735, partition.name, table.name)
+            raise mysql_error(ER.UNKNOWN_PARTITION, partition.name, table.name)
         condition = table.partitioning.path_condition(path)
         if condition is None:
             raise unsupported("PARTITION () of KEY")
@@ -150,7 +150,7 @@ def _warn_if_reopened(context: BindContext, node: exp.Table, table: Table, alias
     """Warn about a second use of a temporary table. With the same alias, it may be one use that is bound again."""
     others = [one.alias for one in context.table_sources if one.table.id == table.id and one.alias != alias]
     if others and node.root().find(exp.CTE) is None:  # MySQL doesn't open the tables of an unused CTE.
-        context.warn_extension(mysql_error(1137, others[0]))
+        context.warn_extension(mysql_error(ER.CANT_REOPEN_TABLE, others[0]))
 
 
 def _allow_irregular(t: types.SqlType, irregular: Irregular) -> types.SqlType:
@@ -270,9 +270,9 @@ class FromClause:
     def view(self, view: View, alias: str) -> JoinTree:
         queries = self.queries
         if view in queries.views:
-            raise mysql_error(1462, queries.views[0].database, queries.views[0].name)
+            raise mysql_error(ER.VIEW_RECURSIVE, queries.views[0].database, queries.views[0].name)
         if len(queries.views) >= MAX_VIEW_DEPTH:
-            raise mysql_error(1356, view.database, view.name)
+            raise mysql_error(ER.VIEW_INVALID, view.database, view.name)
         ast = parse_stored_view(view.definition)
         saved = queries.database, queries.column_names
         queries.views.append(view)
@@ -280,15 +280,21 @@ class FromClause:
         try:
             query = queries.derived_query(ast, None)
         except MySQLError as error:
-            if error.errno in (1054, 1146, 1049, 1356, 1305):
-                raise mysql_error(1356, view.database, view.name) from None
+            if error.errno in (
+                ER.BAD_FIELD_ERROR,
+                ER.NO_SUCH_TABLE,
+                ER.BAD_DB_ERROR,
+                ER.VIEW_INVALID,
+                ER.SP_DOES_NOT_EXIST,
+            ):
+                raise mysql_error(ER.VIEW_INVALID, view.database, view.name) from None
             raise
         finally:
             queries.views.pop()
             queries.database, queries.column_names = saved
         names = list(view.columns) or [c.name for c in query.columns]
         if len(names) != len(query.columns):
-            raise mysql_error(1356, view.database, view.name)
+            raise mysql_error(ER.VIEW_INVALID, view.database, view.name)
         table = make_derived_table(query, alias, names, is_view=True)
         table.relation.database = view.database
         for column, output in zip(table.columns, query.columns, strict=True):
@@ -299,7 +305,7 @@ class FromClause:
 
     def derived(self, node: exp.Expression, alias: exp.Expression | None, lateral: JoinTree | None) -> JoinTree:
         if alias is None or not alias.name:
-            raise mysql_error(1248)
+            raise mysql_error(ER.DERIVED_MUST_HAVE_ALIAS)
         parent, inputs, filled = self.scope.parent, set[RelationColumn](), node.meta.get("filled")
         if lateral is not None:
             parent = Scope(parent=parent, relations=lateral.relations, merged=lateral.merged, found=inputs)
@@ -322,7 +328,7 @@ class FromClause:
             raise unsupported(f"{side} {kind} JOIN".strip())
         on, using = node.args.get("on"), node.args.get("using")
         if side and on is None and not using and not natural:
-            raise mysql_error(1064, "", 1)
+            raise mysql_error(ER.PARSE_ERROR, "", 1)
         optional = right.relations if side == "LEFT" else left.relations if side == "RIGHT" else []
         for relation in optional:
             relation.nullable = self.context.has_null_rows = True
@@ -353,7 +359,7 @@ class FromClause:
             join.on, test = self.queries.binder.bind_condition(on, both)
             tests = [test]
             for name in (f"{r.alias}.{c.name}" for r in hidden for c in r.columns if c in (both.found or ())):
-                self.context.warn_extension(mysql_error(1054, name, "on clause"))
+                self.context.warn_extension(mysql_error(ER.BAD_FIELD_ERROR, name, "on clause"))
         sides = (right.row_form, left.row_form) if side == "RIGHT" else (left.row_form, right.row_form)
         row_form = Join(*sides, tuple(tests), is_outer=bool(side), is_straight=self._is_straight or "STRAIGHT" in kind)
         self.scope.joins.append(JoinCondition(both, on, pairs, optional))
@@ -363,8 +369,8 @@ class FromClause:
         try:
             return self.factor(node, None)
         except MySQLError as error:
-            if error.errno == 1054 and self.factor(node, left) is not None:
-                raise mysql_error(3668, node.alias) from None
+            if error.errno == ER.BAD_FIELD_ERROR and self.factor(node, left) is not None:
+                raise mysql_error(ER.TF_FORBIDDEN_JOIN_TYPE, node.alias) from None
             raise
 
     def _equate(self, a: BoundExpr, c: BoundExpr) -> Expr:
@@ -396,7 +402,7 @@ def _leaf(table: BoundTable) -> JoinTree:
 
 def _find_column(tree: JoinTree, name: str) -> RelationColumn:
     if (column := Scope(relations=tree.relations, merged=tree.merged, clause="from clause").find(name, "", "")) is None:
-        raise mysql_error(1054, name, "from clause")
+        raise mysql_error(ER.BAD_FIELD_ERROR, name, "from clause")
     return column
 
 
@@ -405,7 +411,7 @@ def _warn_if_ambiguous(context: BindContext, names: list[str], *sides: JoinTree)
     for side in sides:
         for name in side.merged.keys() & map(str.lower, names):
             if sum(column.name.lower() == name for column in side.star) > 1:
-                context.warn_extension(mysql_error(1052, name, "from clause"))
+                context.warn_extension(mysql_error(ER.NON_UNIQ_ERROR, name, "from clause"))
 
 
 def _common_names(left: JoinTree, right: JoinTree) -> list[str]:

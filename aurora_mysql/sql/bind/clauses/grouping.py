@@ -9,7 +9,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.functional_dependencies import Dependences
 from aurora_mysql.sql.bind.clauses.unchanged_values import strip_conversions
 from aurora_mysql.sql.bind.context import BindContext
@@ -59,7 +59,7 @@ def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedO
         if number := next(numbers, 0):
             scope.group = Grouping(implicit=True, order_number=number)
             if not contains_window(order):
-                context.warn_extension(mysql_error(3029, number))
+                context.warn_extension(mysql_error(ER.AGGREGATE_ORDER_NON_AGG_QUERY, number))
     dependences = context.plan_ctx.track_temporary(Dependences(node, scope))
     if (group := scope.group) is not None:
         group.strict = only_full_group_by(context.plan_ctx) and not node.meta.get(GROUPING_CHECKED)
@@ -85,7 +85,7 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
     context, clause = binder.context, node.args["group"]
     for part in ("cube", "grouping_sets", "totals", "all"):
         if clause.args.get(part):
-            raise mysql_error(1064, part, 1)
+            raise mysql_error(ER.PARSE_ERROR, part, 1)
     group = Grouping(BoundGrouping(rollup=bool(clause.args.get("rollup"))))
     scope.clause = "group statement"
     named: set[str | None] = {None}
@@ -93,9 +93,9 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
         target = _resolve_item(context, unwrap_scalar(item), scope)
         if contains_aggregate(target) or contains_window(target):
             if name := next((name for one, name, _ in scope.entries if one == target), None):
-                raise mysql_error(1056, name)
+                raise mysql_error(ER.WRONG_GROUP_FIELD, name)
             if contains_aggregate(target):
-                raise mysql_error(1111)
+                raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
         context.pinning += 1
         try:
             e = binder.bind(target, scope)

@@ -7,7 +7,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
@@ -30,7 +30,7 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
         MySQLError: 3667 without an alias, 1060 for a duplicate column, 1235 for an unsupported type.
     """
     if not alias:
-        raise mysql_error(3667)
+        raise mysql_error(ER.TF_MUST_HAVE_ALIAS)
     context = binder.context
     context.pin_literals(node.args["path"])
     context.pin_literals(node.args["schema"])
@@ -39,7 +39,7 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
     check_column_names([name for name, _ in columns], len(columns))
     for name, _ in columns:
         if name.endswith(" "):
-            context.warn_extension(mysql_error(1166, name))
+            context.warn_extension(mysql_error(ER.WRONG_COLUMN_NAME, name))
     relation = Relation(alias, "", [RelationColumn(name, t) for name, t in columns], source=tree.Source(alias))
     return JsonTable(relation, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
 
@@ -121,7 +121,7 @@ def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, object]]:
     if base.endswith(("BINARY", "BLOB")):
         length = (arguments[0] if arguments else int(base == "BINARY")) if base.endswith("BINARY") else 0
         if length > (limit := 255 if base == "BINARY" else 65_535):
-            raise mysql_error(1074, "", limit)
+            raise mysql_error(ER.TOO_BIG_FIELDLENGTH, "", limit)
         t = types.from_column_type(ColumnType(base.lower(), length or None))
         return t, {"kind": "binary" if base == "BINARY" else "varbinary", "length": length}
     if base == "JSON":

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.clauses.grouping import only_full_group_by
 from aurora_mysql.sql.bind.clauses.unchanged_values import is_equivalent
 from aurora_mysql.sql.bind.columns import bind_column
@@ -71,7 +71,7 @@ def make_order_terms(keys: Sequence[SortKey]) -> tuple[tree.OrderTerm, ...]:
 def _find_name(name: str, items: _Items) -> int | None:
     matches = [position for position, (_, other) in enumerate(items) if other.lower() == name.lower()]
     if not all(is_equivalent(items[matches[0]][0], items[position][0]) for position in matches[1:]):
-        raise mysql_error(1052, name, "order clause")
+        raise mysql_error(ER.NON_UNIQ_ERROR, name, "order clause")
     return matches[0] if matches else None
 
 
@@ -117,10 +117,10 @@ def _try_bind_from_items(
     try:
         e = binder.bind(node.transform(refer_to_item), Scope(database=plan_ctx.database, relations=[relation]))
     except MySQLError as error:
-        if error.errno not in (1054, 1111):
+        if error.errno not in (ER.BAD_FIELD_ERROR, ER.INVALID_GROUP_FUNC_USE):
             raise
         if only_full_group_by(plan_ctx) and call_name(node) != "any_value":
-            raise mysql_error(3065, number, node.sql(dialect="mysql")) from None
+            raise mysql_error(ER.FIELD_IN_ORDER_NOT_SELECT, number, node.sql(dialect="mysql")) from None
         return None
     return None if contains_window(node) else (e, columns)
 
@@ -141,9 +141,9 @@ def bind_limit(context: BindContext, clause: exp.Expression | None) -> tree.Expr
         return None
     value = clause.args.get("expression")
     if isinstance(clause, exp.Fetch) or clause.args.get("expressions"):
-        raise mysql_error(1064, "LIMIT", 1)
+        raise mysql_error(ER.PARSE_ERROR, "LIMIT", 1)
     if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdecimal():
-        raise mysql_error(1064, "" if value is None else value.sql(dialect="mysql"), 1)
+        raise mysql_error(ER.PARSE_ERROR, "" if value is None else value.sql(dialect="mysql"), 1)
     if context.pinning:
         context.pin_literals(value)
         return tree.Constant(types.INT, value=limit_value(value.this))
@@ -164,10 +164,15 @@ def apply_order_and_limit(
     items = [(bind_column(context, c), c.name) for c in table.columns]
     for column in order.find_all(exp.Column) if order and isinstance(node, exp.SetOperation) else ():
         if column.table and column.find_ancestor(exp.Query) is node and parent is None:
-            raise mysql_error(1250, column.table, "global ORDER clause")
+            raise mysql_error(ER.TABLENAME_NOT_ALLOWED_HERE, column.table, "global ORDER clause")
     for number, key in enumerate(order.expressions if order else (), 1):
         if contains_aggregate(key) or contains_window(key):
-            error = mysql_error(3028 if isinstance(node, exp.SetOperation) else 3029, number)
+            error = mysql_error(
+                ER.AGGREGATE_ORDER_FOR_UNION
+                if isinstance(node, exp.SetOperation)
+                else ER.AGGREGATE_ORDER_NON_AGG_QUERY,
+                number,
+            )
             if contains_aggregate(key) and find_owner(context, key.this, scope) is scope:
                 raise error
             context.warn_extension(error)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.parse.parentheses import unwrap
 
@@ -17,15 +17,15 @@ def find_violation(step: exp.Expression, name: str) -> MySQLError | None:
     """Return MySQL's error for a recursive part of the CTE `name`, or None if the part is valid."""
     step = unwrap(step)
     if isinstance(step, exp.Except | exp.Intersect):
-        return mysql_error(4114)
+        return mysql_error(ER.CTE_RECURSIVE_NOT_UNION)
     if step.args.get("group") or any(contains_aggregate(item) or contains_window(item) for item in step.expressions):
-        return mysql_error(3575, name)
+        return mysql_error(ER.CTE_RECURSIVE_FORBIDS_AGGREGATION, name)
     if not isinstance(step, exp.Select) or any(map(step.args.get, ("order", "limit", "distinct"))):
         return unsupported("ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression")
     table, *others = list_references(step, name)
     if others or table.parent_select is not step:
-        return mysql_error(3577, name)
-    return mysql_error(3576, name) if _must_be_read_later(table, step) else None
+        return mysql_error(ER.CTE_RECURSIVE_REQUIRES_SINGLE_REFERENCE, name)
+    return mysql_error(ER.CTE_RECURSIVE_FORBIDDEN_JOIN_ORDER, name) if _must_be_read_later(table, step) else None
 
 
 def _must_be_read_later(table: exp.Table, step: exp.Select) -> bool:

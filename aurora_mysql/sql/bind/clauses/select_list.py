@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
 from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
 from aurora_mysql.sql.bind.grouped_values import check_grouping
@@ -26,22 +26,22 @@ def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[E
     for position, item in enumerate(node.expressions):
         if isinstance(item, exp.Star):
             if not scope.relations:
-                raise mysql_error(1096)
+                raise mysql_error(ER.NO_TABLES_USED)
             entries += [(None, c.name, c) for c in scope.star]
         elif isinstance(item, exp.Column) and isinstance(item.this, exp.Star):
             table, db = item.table, item.db
             owners = [r for r in scope.relations if r.alias.lower() == table.lower() and (not db or r.database == db)]
             if not owners:
-                raise mysql_error(1051, f"{db}.{table}" if db else table)
+                raise mysql_error(ER.BAD_TABLE_ERROR, f"{db}.{table}" if db else table)
             entries += [(None, c.name, c) for c in owners[0].columns if not c.invisible]
         elif isinstance(item, exp.Alias):
             if len(alias := item.alias) > MAX_COLUMN_NAME_LENGTH:
-                raise mysql_error(1059, alias[:MAX_COLUMN_NAME_LENGTH])
+                raise mysql_error(ER.TOO_LONG_IDENT, alias[:MAX_COLUMN_NAME_LENGTH])
             entries.append((item.this, alias, None))
         else:
             entries.append((item, _name_item(queries, node, position, len(entries)), None))
     if node.expressions and not entries and node.parent_select is None:
-        raise mysql_error(4028)  # the protocol has no result without columns
+        raise mysql_error(ER.TABLE_MUST_HAVE_A_VISIBLE_COLUMN)  # the protocol has no result without columns
     if (found := queries.context.found_names) is not None:
         found.entries[id(node)], found.scopes[id(node)] = entries, scope
     return entries

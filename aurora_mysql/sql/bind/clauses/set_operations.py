@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.text_format import format_fitted
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.order import apply_order_and_limit, order_by_row_number
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.metadata import set_origin
@@ -45,7 +45,7 @@ def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Sco
     nodes = [left, *(level.expression for level in levels)]
     for modifier in (word for one in nodes[1:] for word in unwrap(one).args.get("operation_modifiers") or ()):
         if modifier.name in ("SQL_BUFFER_RESULT", "SQL_CALC_FOUND_ROWS", "HIGH_PRIORITY"):
-            context.warn_extension(mysql_error(1234, modifier.name))
+            context.warn_extension(mysql_error(ER.CANT_USE_OPTION_HERE, modifier.name))
     if queries.exports_order(node) and _is_short_plain_union(spine):
         return _unite_derived(context, levels, [queries.ordered_query(one, parent) for one in nodes])
     if keeps_order:
@@ -67,7 +67,7 @@ def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Sco
 def _unify_branches(context: BindContext, branches: Sequence[BoundQuery]) -> list[OutputColumn]:
     first = branches[0].columns
     if any(len(branch.columns) != len(first) for branch in branches):
-        raise mysql_error(1222)
+        raise mysql_error(ER.WRONG_NUMBER_OF_COLUMNS_IN_SELECT)
     return [unify_columns(context.plan_ctx, c.name, [q.columns[at] for q in branches]) for at, c in enumerate(first)]
 
 
@@ -99,7 +99,7 @@ def bind_values(queries: QueryBinder, node: exp.Values, parent: Scope | None) ->
     scope = Scope(parent=parent, database=queries.database)
     rows = [_bind_row(queries.binder, row, scope) for row in node.expressions]
     if any(len(row.columns) != len(rows[0].columns) for row in rows):
-        raise mysql_error(1136, 2)
+        raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, 2)
     columns = _unify_branches(queries.context, rows)
     converted = tuple(convert_branch(row, columns) for row in rows)
     row_form = SetOperation("union", False, converted, CurrentRow("", len(columns)), ())
@@ -111,11 +111,11 @@ def _bind_row(binder: Binder, node: exp.Expression, scope: Scope) -> BoundSelect
     if cells and len(cells) == 1 and row_items(cells[0]) is not None:
         cells = row_items(cells[0])
     if cells is None:
-        raise mysql_error(1064, "VALUES", 1)
+        raise mysql_error(ER.PARSE_ERROR, "VALUES", 1)
     if not cells:
-        raise mysql_error(3942)
+        raise mysql_error(ER.TABLE_VALUE_CONSTRUCTOR_MUST_HAVE_COLUMNS)
     if any(map(is_default, cells)):
-        raise mysql_error(3943)
+        raise mysql_error(ER.TABLE_VALUE_CONSTRUCTOR_CANNOT_HAVE_DEFAULT)
     items = [binder.bind(cell, scope) for cell in cells]
     columns = [describe_item(f"column_{position}", e) for position, e in enumerate(items)]
     for e, column in zip(items, columns, strict=True):

@@ -10,7 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.core.programs.opcodes import Opcode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.index_lookups import add_array_lookups, add_lookups
 from aurora_mysql.sql.bind.protocols import Binder
@@ -129,8 +129,11 @@ def make_call(
 def _check_arity(function: Function, count: int, name: str) -> None:
     if not function.accepts(count):
         if name.upper() in _KEYWORD_FUNCTIONS:
-            raise mysql_error(1064, ")", 1)
-        raise mysql_error(1582, name.lower() if function.min_args <= count <= function.max_args else name.upper())
+            raise mysql_error(ER.PARSE_ERROR, ")", 1)
+        raise mysql_error(
+            ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT,
+            name.lower() if function.min_args <= count <= function.max_args else name.upper(),
+        )
 
 
 def _mark_bytewise(function: Function, e: FunctionCall) -> bool:

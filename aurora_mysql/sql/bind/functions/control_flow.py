@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, ZeroDate
 from aurora_mysql.core.programs.operands import ComparisonOperator
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.operations.branches import bind_coalesce, unify_branches
@@ -41,7 +41,7 @@ def _bind_name_const(binder: Binder, e: FunctionCall) -> BoundExpr:
     if not all(
         part.is_literal or part.operation in ("neg", "collate", "introducer") for a in e.args for part in a.walk()
     ):
-        binder.context.warn_extension(mysql_error(1210, "NAME_CONST"))
+        binder.context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, "NAME_CONST"))
     return forward_argument(e, e.args[1])
 
 

@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.core.programs.operands import TextMode
 from aurora_mysql.engine.inverted_indexes import STORED_NGRAM_SIZE, get_text_collation
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_syntax
 from aurora_mysql.sql.bind.protocols import Binder
@@ -30,16 +30,18 @@ def _find_index(values: Sequence[BoundExpr], count: int) -> tuple[Table, Index]:
     """Raises 1191 unless a FULLTEXT index has exactly these columns, and 1210 unless all `count` are of one table."""
     columns = [e.origin for e in values if isinstance(e.origin, RelationColumn)]
     if len(columns) < count:
-        raise mysql_error(1210, "MATCH")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "MATCH")
     relation, sources = columns[0].relation, list(filter(None, (column.find_stored() for column in columns)))
     if relation is None or len(sources) < len(columns):
-        raise mysql_error(1214 if relation is not None and relation.materialized else 1191)
+        raise mysql_error(
+            ER.TABLE_CANT_HANDLE_FT if relation is not None and relation.materialized else ER.FT_MATCHING_KEY_NOT_FOUND
+        )
     table, names = sources[0][1], {column.name.lower() for column, _ in sources}
     if any(column.relation is not relation for column in columns) or any(one is not table for _, one in sources):
-        raise mysql_error(1210, "MATCH")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "MATCH")
     index = next((i for i in table.indexes if i.kind == "FULLTEXT" and {c.lower() for c in i.columns} == names), None)
     if index is None:
-        raise mysql_error(1191)
+        raise mysql_error(ER.FT_MATCHING_KEY_NOT_FOUND)
     return table, index
 
 
@@ -53,7 +55,7 @@ def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> BoundEx
     size = int(binder.context.plan_ctx.services.variables.global_value("ngram_token_size")) if index.parser else 0
     search = name_search(get_text_collation(table, index), size, mode)
     if any(isinstance(part, exp.Column) for part in node.this.walk(prune=lambda part: isinstance(part, exp.Query))):
-        raise mysql_error(1210, "AGAINST")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "AGAINST")
     args.append(string := binder.bind(node.this, scope))
     if isinstance(string.value, str):
         parse_search(search, string.value)  # DuckDB would notice only if the table has a row
@@ -68,7 +70,7 @@ def _build_match(_: BindContext, match: BoundMatch) -> Expr:
     (*columns, string), name = match.values, match.search
     inputs = Dependencies().find(string)
     if any(isinstance(owner, tree.Source) for owner, _ in inputs):
-        raise mysql_error(1210, "AGAINST")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "AGAINST")
     require(match.ngram_size in (0, STORED_NGRAM_SIZE))
     refusal = PythonFunction(lambda _, text: parse_search(name, text))
     search = tree.TextSearch(

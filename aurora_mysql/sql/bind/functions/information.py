@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
@@ -101,7 +101,7 @@ row_rule("benchmark")(lambda _, e: tree.Constant(e.type, value=0))
 
 async def _sleep_for_row(_: Engine | None, ctx: SessionContext, values: list[Value]) -> int:
     if values[0] is None or values[0] < 0:
-        raise mysql_error(1210, "sleep")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "sleep")
     await sleep(ctx, values[0], alone=False)
     return 0
 
@@ -117,7 +117,7 @@ def _bind_sleep(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     if isinstance(seconds, str):
         seconds = string_double(seconds)
     if seconds is None or float(seconds) < 0:
-        raise mysql_error(1210, "sleep")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "sleep")
     binder.context.sleeps.append(float(seconds))
     return None
 
@@ -143,11 +143,11 @@ def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
 @binds_syntax("default")
 def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
     if len(node.expressions) != 1 or not isinstance(node.expressions[0], exp.Column):
-        raise mysql_error(1064, "DEFAULT", 1)
+        raise mysql_error(ER.PARSE_ERROR, "DEFAULT", 1)
     reference = binder.bind(node.expressions[0], scope)
     column = None if reference.origin is None else reference.origin.column
     if column is None:
-        raise mysql_error(1364, node.expressions[0].name)
+        raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, node.expressions[0].name)
     value = binder.bind(default_of(column), Scope())
     return FunctionCall("default", reference.type, (value,), row_form=tree.Unsupported(reference.type))
 
@@ -161,5 +161,5 @@ def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
 def _bind_values(binder: Binder, e: FunctionCall) -> BoundExpr:
     """VALUES() is NULL outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
     if len(e.args) != 1 or e.args[0].is_literal:
-        raise mysql_error(1064, "", 1)
+        raise mysql_error(ER.PARSE_ERROR, "", 1)
     return binder.bind(exp.Null(), Scope())

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import JsonTarget
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     bind_call,
@@ -60,7 +60,7 @@ def _bind_json_value_with_clauses(binder: Binder, node: exp.Anonymous, scope: Sc
     error of a default that is out of range.
     """
     if len(node.expressions) != 5:
-        raise mysql_error(1582, "JSON_VALUE")
+        raise mysql_error(ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT, "JSON_VALUE")
     document, path, returning, *clauses = node.expressions
     binder.context.pin_literals(returning)
     args = [binder.bind(document, scope), binder.bind(path, scope)]
@@ -75,7 +75,7 @@ def _bind_json_value_with_clauses(binder: Binder, node: exp.Anonymous, scope: Sc
             args.append(binder.bind(clause, scope))
             if to is not None and (error := _check_default(binder.context, to, clause)) is not None:
                 binder.context.warn_extension(error)
-                if to.type.integral and error.errno == 1690:
+                if to.type.integral and error.errno == ER.DATA_OUT_OF_RANGE:
                     defaults[at] = error  # A cast would give an unrelated number.
     return make_call(binder, WITH_CLAUSES, VALUE_STRING if to is None else to.type, args, to, *defaults)
 
@@ -98,10 +98,12 @@ def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) 
     try:
         converter(Column("", kind), strict=True)(text, 1, lambda *_: None)
     except MySQLError as error:
-        if error.errno in (1264, 1406):
+        if error.errno in (ER.WARN_DATA_OUT_OF_RANGE, ER.DATA_TOO_LONG):
             return make_range_error(to)
         return MySQLError(
-            3141 if to.target == "json" else 1292, error.sqlstate, "Invalid DEFAULT value in 'json_value'"
+            ER.INVALID_JSON_TEXT_IN_PARAM if to.target == "json" else ER.TRUNCATED_WRONG_VALUE,
+            error.sqlstate,
+            "Invalid DEFAULT value in 'json_value'",
         )
     return None
 
@@ -113,7 +115,7 @@ def _warn_about_documents(binder: Binder, e: FunctionCall) -> None:
     if e.operation == "json_search" and len(e.args) > 3:
         escape = binder.context.pin(e.args[3])
         if isinstance(escape, str) and len(escape) > 1:
-            binder.context.warn_extension(mysql_error(1210, "ESCAPE"))
+            binder.context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, "ESCAPE"))
 
 
 def _find_only_match(document: Expr, path: Expr) -> Expr:
@@ -158,7 +160,10 @@ def _build_json_value_with_clauses(context: BindContext, e: FunctionCall) -> Exp
     matches = call_udf(types.JSON, "my_json_extract", document, path)
     if document.type.kind == "json":
         matches = call(types.JSON, opcodes.Json.EXTRACT, document, path, fallback=udf("my_json_extract"))
-    empty, several = act(on_empty, mysql_error(3966, "json_value")), act(on_error, mysql_error(3967, "json_value"))
+    empty, several = (
+        act(on_empty, mysql_error(ER.MISSING_JSON_VALUE, "json_value")),
+        act(on_error, mysql_error(ER.MULTIPLE_JSON_VALUES, "json_value")),
+    )
     converted = tree.Coalesce(
         t, (_convert_member(context, returning, member), act(on_error, make_range_error(returning)))
     )

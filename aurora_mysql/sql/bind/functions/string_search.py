@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import has_plain_ascii
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     binds_call,
@@ -132,7 +132,9 @@ def _warn_about_binary_mix(binder: Binder, e: FunctionCall) -> None:
     if {t.kind for t in operands} == {"string", "binary"}:
         names = ["binary" if t.kind == "binary" else t.collation or CONNECTION_COLLATION for t in operands]
         binder.context.cacheable = False
-        binder.context.plan_ctx.ctx.warn("Warning", 3995, mysql_error(3995, *names, e.operation).message)
+        binder.context.plan_ctx.ctx.warn(
+            "Warning", ER.CHARACTER_SET_MISMATCH, mysql_error(ER.CHARACTER_SET_MISMATCH, *names, e.operation).message
+        )
 
 
 @row_rule("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")

@@ -6,7 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     CONVERSIONS,
@@ -223,7 +223,7 @@ def _check_aes(binder: Binder, e: FunctionCall) -> None:
     if len(e.args) > 3:
         raise unsupported("key derivation functions")
     if len(e.args) < 3 and not binder.context.settings.block_encryption_mode.endswith("-ecb"):
-        raise mysql_error(1582, e.operation)
+        raise mysql_error(ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT, e.operation)
 
 
 @row_rule("aes_encrypt", "aes_decrypt")

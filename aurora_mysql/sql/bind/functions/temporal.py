@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.operations.literals import bind_constant
@@ -406,11 +406,11 @@ def _bind_at_time_zone(binder: Binder, node: exp.AtTimeZone, scope: Scope) -> Bo
     literal = node.args["zone"].find(exp.Literal)
     binder.context.pin_literals(literal)
     if literal.name not in ("+00:00", "UTC"):
-        raise mysql_error(1298, literal.name)
+        raise mysql_error(ER.UNKNOWN_TIME_ZONE, literal.name)
     value = binder.bind(node.this, scope)
     is_column = value.type.declared is not None and value.type.declared.name == "timestamp"
     if not (is_column or value.type.kind == "null" or TYPED_LITERAL in node.this.meta):
-        raise mysql_error(3998)
+        raise mysql_error(ER.INVALID_CAST)
     return make_call(binder, "at time zone", SqlType("datetime", zero=value.type.zero), [value])
 
 

@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.operands import AggregateFunction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import normalize_names
 from aurora_mysql.sql.bind.names import find_owner, position_of
@@ -73,10 +73,10 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
         number = int(owner.clause == "order clause")
         scope, owner.group = owner, owner.group or Grouping(implicit=True, strict=False, order_number=number)
     if not scope.accepts_aggregate:
-        raise mysql_error(1111)
+        raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
     is_nested = owner.aggregate_depth and node.find_ancestor(exp.Window) is None
     if owner is not scope and (is_nested or SqlMode.ANSI in binder.context.settings.sql_mode):
-        binder.context.warn_extension(mysql_error(1111))
+        binder.context.warn_extension(mysql_error(ER.INVALID_GROUP_FUNC_USE))
     check_no_window(node)
     scope.aggregate_depth += 1
     try:
@@ -112,7 +112,9 @@ def _reads_only_outer_values(e: BoundAggregate, scope: Scope) -> bool:
 def check_no_window(node: exp.Expression) -> None:
     """Raise 3593 if the arguments of a call have a window function."""
     if contains_window(node):
-        raise mysql_error(3593, next(call_name(window.this) for window in node.find_all(exp.Window)))
+        raise mysql_error(
+            ER.WINDOW_INVALID_WINDOW_FUNC_USE, next(call_name(window.this) for window in node.find_all(exp.Window))
+        )
 
 
 def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope) -> BoundExpr:
@@ -120,7 +122,7 @@ def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope)
     numbers, result = _find_rollup_keys(node, scope), constant(0)
     for position, argument in enumerate(node.expressions, 1):
         if argument.find(exp.From):  # MySQL takes no two subqueries for equal.
-            context.warn_extension(mysql_error(3602, position))
+            context.warn_extension(mysql_error(ER.FIELD_IN_GROUPING_NOT_GROUP_BY, position))
     for number in numbers:
         flag = tree.RollupKey(types.INT, block=scope.block, number=number, is_flag=True)
         shifted = call(types.INT, opcodes.Arithmetic.SHIFT_LEFT, result, constant(1))
@@ -131,16 +133,20 @@ def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope)
 def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
     """Return the positions in GROUP BY of the arguments of GROUPING(). Raises 1056, 1111, 1210, 3602."""
     if scope.clause == "group statement":
-        raise mysql_error(1056, "GROUPING function")
+        raise mysql_error(ER.WRONG_GROUP_FIELD, "GROUPING function")
     if scope.group is None or not scope.group.rollup:
-        raise mysql_error(1111)
+        raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
     numbers, grouped = [], [item for item, _ in scope.group.nodes]
     for position, argument in enumerate(node.expressions, 1):
         candidates = [argument, scope.items.get(argument.name.lower(), argument)]
         named = [normalize_names(item, replace(scope, alias_first=False)) for item in candidates]
         matches = next((item for item in named if item in grouped), None)
         if matches is None:
-            raise mysql_error(1210, "GROUPING function") if argument.is_int else mysql_error(3602, position)
+            raise (
+                mysql_error(ER.WRONG_ARGUMENTS, "GROUPING function")
+                if argument.is_int
+                else mysql_error(ER.FIELD_IN_GROUPING_NOT_GROUP_BY, position)
+            )
         # An alias may name a key that repeats an earlier one.
         aliased = None if named[0] in grouped else candidates[1]
         own = (key for at, key in scope.group.repeated.items() if aliased and scope.entries[at][0] is aliased)
@@ -159,7 +165,7 @@ def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> B
     if name == "count" and len(arguments) == 1 and isinstance(arguments[0], exp.Star):
         return BoundAggregate(name, types.INT, block=scope.block, is_distinct=is_distinct)
     if len(arguments) != 1 + (name == "json_objectagg") and not (name == "count" and is_distinct):
-        raise mysql_error(1064, ")", 1)
+        raise mysql_error(ER.PARSE_ERROR, ")", 1)
     args = [binder.bind(argument, scope) for argument in arguments]
     if name in ("min", "max") and args[0].type.conflict:
         check_mix(settings, args * 2, name)
@@ -244,7 +250,7 @@ def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
     element = tree.Coalesce(types.JSON, (conversions.to_json(values[-1]), constant("null")))
     if len(values) == 1:
         return concat(constant("["), make(types.JSON, element, {"join": ", "}), constant("]"))
-    no_key = tree.PythonCall(types.JSON, function=failure(3158))
+    no_key = tree.PythonCall(types.JSON, function=failure(ER.JSON_DOCUMENT_NULL_KEY))
     member = concat(
         tree.Coalesce(types.JSON, (conversions.to_json(to_text(values[0])), no_key)), constant(": "), element
     )

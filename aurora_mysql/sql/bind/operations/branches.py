@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
@@ -106,7 +106,7 @@ def _make_coalesce(_: BindContext, e: BoundExpr) -> Expr:
 def bind_case(binder: Binder, node: exp.Case | exp.If, scope: Scope) -> BoundExpr:
     branches, default = node.args.get("ifs") or [node], node.args.get("default") or node.args.get("false")
     if default is None and isinstance(node, exp.If):
-        raise mysql_error(1582, "IF")
+        raise mysql_error(ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT, "IF")
     context, has_subject = binder.context, isinstance(node, exp.Case) and node.this is not None
     tested = [binder.bind(one.this, scope) for one in ([node, *branches] if has_subject else branches)]
     if has_subject:

@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_number
 from aurora_mysql.sql.bind.operations.literals import bind_typed_literal
@@ -69,9 +69,9 @@ def bind_cast_to(binder: Binder, e: BoundExpr, to: exp.DataType) -> BoundCast:
     if target == "float" and len(sizes) == 1 and sizes[0] > _FLOAT_BITS:
         target = "double"
         if sizes[0] > _DOUBLE_BITS:
-            binder.context.warn_extension(mysql_error(1426, sizes[0], "CAST", _DOUBLE_BITS))
+            binder.context.warn_extension(mysql_error(ER.TOO_BIG_PRECISION, sizes[0], "CAST", _DOUBLE_BITS))
     if e.type.is_geometry and (target in types.NUMERIC or target == "year"):
-        binder.context.warn_extension(mysql_error(1210, f"cast_as_{target}"))
+        binder.context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, f"cast_as_{target}"))
     if target in types.NUMERIC:
         e = prepare_number(binder, e)
     t = derive_cast_type(binder.context.settings, e.type, target, sizes, charset)
@@ -94,8 +94,8 @@ def _bind_collate(binder: Binder, node: exp.Collate, scope: Scope) -> BoundExpr:
     charset = (e.type.kind == "string" and e.type.charset) or binder.context.settings.character_set_connection
     if e.type.textual and charset not in (collation.charset, "binary"):
         if not e.type.coercible and e.operation != "parameter":
-            raise mysql_error(1253, collation.name, charset)
-        binder.context.warn_extension(mysql_error(1253, collation.name, charset))
+            raise mysql_error(ER.COLLATION_CHARSET_MISMATCH, collation.name, charset)
+        binder.context.warn_extension(mysql_error(ER.COLLATION_CHARSET_MISMATCH, collation.name, charset))
     binder.context.may_mix_strings = True
     result = BoundExpr("collate", derive_collated_type(e, collation.name), (e,), explicit=True)
     return binder.add_row_form(result, lambda _, one: conversions.to_text(one.values[0]))

@@ -6,7 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.keys import is_accent_sensitive, is_binary_collation, is_language_collation
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import to_bytes, to_text, udf
@@ -37,12 +37,12 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
     if isinstance(node, exp.Escape):
         escapes.append(given := binder.bind(node.expression, scope))
         if any(isinstance(part, exp.Column) for part in node.expression.walk(prune=lambda n: isinstance(n, exp.Query))):
-            raise mysql_error(1210, "ESCAPE")
+            raise mysql_error(ER.WRONG_ARGUMENTS, "ESCAPE")
         escape = (
             str(context.pin(given) or "") if given.is_literal and given.type.kind not in ("binary", "null") else None
         )
         if len(escape or "") > 1:
-            context.warn_extension(mysql_error(1210, "ESCAPE"))
+            context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, "ESCAPE"))
         node = node.this
     args = [binder.bind(node.this, scope), binder.bind(node.expression, scope), *escapes]
     subject, pattern = adopt_character_set(as_searched(args[0]), args[1])

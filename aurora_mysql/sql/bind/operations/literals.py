@@ -11,7 +11,7 @@ from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, get_charse
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.catalog.values.temporal_parser import count_fraction_digits, has_time_part, time_of_day
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import to_bytes, to_text
@@ -117,18 +117,18 @@ def try_literal_bytes(node: exp.Expression) -> bytes | None:
 def bind_typed_literal(context: BindContext, kind: str, text: str) -> BoundExpr:
     """Bind DATE'...', TIME'...' or TIMESTAMP'...', in the session's time zone. Raises 1525 if invalid."""
     if len(text) > _MAX_TYPED_LITERAL_CHARS:
-        raise mysql_error(1525, kind, text[:128])
+        raise mysql_error(ER.WRONG_VALUE, kind, text[:128])
     settings = context.settings
     if kind == "TIME":
         value, is_complete = read_time(text, settings.tzinfo)
         if value is None or not is_complete:
-            raise mysql_error(1525, "TIME", text)
+            raise mysql_error(ER.WRONG_VALUE, "TIME", text)
         return _bind_written(types.time(fraction_digits(text)), value)
     parsed, is_complete = read_moment(text, settings.date_rules, settings.tzinfo)
     if parsed is None or not is_complete or (kind == "DATE" and time_of_day(parsed)):
-        raise mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text)
+        raise mysql_error(ER.WRONG_VALUE, "DATE" if kind == "DATE" else "DATETIME", text)
     if has_time_part(text) == (kind == "DATE") and "." not in text:
-        context.warn_extension(mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text))
+        context.warn_extension(mysql_error(ER.WRONG_VALUE, "DATE" if kind == "DATE" else "DATETIME", text))
     zero = 2 if isinstance(parsed, ZeroDate) else 0
     if kind == "DATE":
         return _bind_written(SqlType("date", zero=zero), parsed.date())

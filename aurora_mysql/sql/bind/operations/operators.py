@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Signedness
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_bits, prepare_number, prepare_operand
 from aurora_mysql.sql.bind.protocols import Binder
@@ -73,7 +73,7 @@ _BIT_OPERATORS = {
 }
 _BIT_SYMBOLS = {"bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^"}
 _OVERFLOWS = {
-    kind: failure(1690, name, "expression")
+    kind: failure(ER.DATA_OUT_OF_RANGE, name, "expression")
     for kind, name in (("int", "BIGINT"), ("uint", "BIGINT UNSIGNED"), ("double", "DOUBLE"))
 }
 
@@ -164,7 +164,7 @@ def _handle_zero_divisor(context: BindContext, t: SqlType, body: Callable[..., o
         if divisor and body is not None:
             return body(dividend, divisor)
         if divisor:
-            raise mysql_error(1690, "DOUBLE", "expression") if is_double else tree.RestartInDuckDB
+            raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", "expression") if is_double else tree.RestartInDuckDB
         if warns:
             division_by_zero(warning_token(run.ctx, None), 0)
         return None

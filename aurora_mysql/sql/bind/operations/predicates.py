@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE
 from aurora_mysql.core.programs.operands import ComparisonOperator
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import is_bound_value
 from aurora_mysql.sql.bind.operations import long_lists
@@ -66,7 +66,7 @@ def _pair_items(
 ) -> list[tuple[exp.Expression, exp.Expression]]:
     """Pair the scalars of two rows, including those of nested rows. Raises 1241 if their shapes differ."""
     if left is None or right is None or len(left) != len(right):
-        raise mysql_error(1241, len(left) if left is not None else 1)
+        raise mysql_error(ER.OPERAND_COLUMNS, len(left) if left is not None else 1)
     pairs = []
     for a, c in zip(left, right, strict=True):
         pairs += [(a, c)] if row_items(a) is None else _pair_items(row_items(a), row_items(c))
@@ -88,7 +88,7 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExp
     left, right = map(row_items, sides)
     if isinstance(sides[1], exp.Any | exp.All):
         if left is not None and (operator, sides[1].key) not in (("=", "any"), ("<>", "all")):
-            raise mysql_error(1241, 1)
+            raise mysql_error(ER.OPERAND_COLUMNS, 1)
         return compare_with_query(binder, sides[1].key, operator, left or sides[:1], unwrap(sides[1].this), scope)
     if all(isinstance(unwrap(side), exp.Query) for side in sides) and any(map(selects_several, sides)):
         return compare_with_query(binder, "with_row", operator, sides[:1], unwrap(sides[1]), scope)
@@ -200,7 +200,7 @@ def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> BoundExpr:
 def _bind_value_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Expression], scope: Scope) -> BoundIn:
     context, (e,), values = binder.context, subjects, [binder.bind(item, scope) for item in items]
     if not values:
-        raise mysql_error(1064, ")", 1)
+        raise mysql_error(ER.PARSE_ERROR, ")", 1)
     args, last = [e, *values], values[-1]
     check_mix(context.settings, args, " IN ")
     if not has_list_collation(args):
@@ -215,7 +215,7 @@ def _bind_value_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.
 def _bind_row_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Expression], scope: Scope) -> BoundIn:
     rows = [row_items(item) or () for item in items]
     if any(len(row) != len(subjects) for row in rows):
-        raise mysql_error(1241, len(subjects))
+        raise mysql_error(ER.OPERAND_COLUMNS, len(subjects))
     values = [binder.bind(item, scope) for row in rows for item in row]
     for a, c in zip(cycle(subjects), values):
         # In a list of several rows, conflicting collations give way to that of the subject.

@@ -15,7 +15,7 @@ from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.operations.casts import bind_for_column
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column
@@ -91,7 +91,7 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     full_name = f"{database}.{routine.name}"
     program = routine_program(routine)
     if len(nodes) != len(program.parameters):
-        raise mysql_error(1318, "FUNCTION", full_name, len(program.parameters), len(nodes))
+        raise mysql_error(ER.SP_WRONG_NO_OF_ARGS, "FUNCTION", full_name, len(program.parameters), len(nodes))
     arguments = given = [binder.bind(node, scope) for node in nodes]
     kinds = [types.from_column_type(parameter.type).kind for parameter in program.parameters]
     arguments = [

@@ -9,7 +9,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.core.programs.operands import ComparisonOperator
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged
 from aurora_mysql.sql.bind.protocols import Binder
@@ -47,7 +47,7 @@ def _bind_query(binder: Binder, node: exp.Expression, scope: Scope, width: int |
     node.meta[NAMELESS] = True
     query, state = binder.queries.query(node, scope), binder.state
     if width is not None and len(query.columns) != width:
-        raise mysql_error(1241, width)
+        raise mysql_error(ER.OPERAND_COLUMNS, width)
     return query, state.supply(node, query.columns) if state is not None and scope is state.scope else query.row_form
 
 
@@ -74,7 +74,7 @@ def _bind_row_item(binder: Binder, node: exp.Expression, scope: Scope, position:
     binder.context.check_repetitions()
     query, rows = _bind_query(binder, node, scope, None)
     if len(query.columns) != width:
-        raise mysql_error(1241, len(query.columns))
+        raise mysql_error(ER.OPERAND_COLUMNS, len(query.columns))
     if any(map(is_volatile_call, list_nodes(node))):
         raise unsupported("a nondeterministic subquery as the left row of a comparison")
     t, source = query.columns[position].type, DerivedSource("", rows, width)

@@ -13,7 +13,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
@@ -150,7 +150,7 @@ def _make_read(name: str, t: SqlType, *, is_stateful: bool) -> Expr:
 @binds(exp.PropertyEQ)
 def _bind_assignment(binder: Binder, node: exp.PropertyEQ, scope: Scope) -> BoundExpr:
     if not isinstance(node.this, exp.Parameter):
-        raise mysql_error(1064, ":=", 1)
+        raise mysql_error(ER.PARSE_ERROR, ":=", 1)
     binder.context.has_assignment, binder.context.cacheable = True, False
     e = binder.bind(node.expression, scope)
     t = e.type.without_declaration()

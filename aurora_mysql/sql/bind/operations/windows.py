@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.operands import AggregateFunction, Ranking
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.named_windows import UNNAMED, resolve_window
 from aurora_mysql.sql.bind.operations.aggregates import (
@@ -48,14 +48,14 @@ _RANKINGS: dict[str, Ranking] = {name: name for name in get_args(Ranking)}
 def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> BoundExpr:
     """Bind ``function OVER (...)``. Raises 3593 where window functions are not allowed."""
     if scope.clause not in ("field list", "order clause"):
-        raise mysql_error(3593, call_name(node.this) or "window")
+        raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_USE, call_name(node.this) or "window")
     if isinstance(node.this, exp.IgnoreNulls):
         raise unsupported("IGNORE NULLS")
     e = _bind_function(binder, node.this.this if isinstance(node.this, exp.RespectNulls) else node.this, scope)
     partition, order, frame = resolve_window(binder.context, node, scope)
     label = node.args["alias"].name if node.args.get("alias") else UNNAMED
     if any(map(contains_window, (*partition, *order))):
-        raise mysql_error(3595, label)
+        raise mysql_error(ER.WINDOW_NESTED_WINDOW_FUNC_USE_IN_WINDOW_SPEC, label)
     e.partition = [binder.bind(one, scope) for one in partition]
     e.order = [SortItem(binder.bind(one.this, scope), bool(one.args.get("desc"))) for one in order]
     ordered = [one.value for one in e.order]
@@ -66,9 +66,9 @@ def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> BoundExpr:
         e.frame = Frame(str(frame.args["kind"]).upper(), start, end)
         for distance in (edge.distance for edge in (start, end) if edge.distance and not edge.unit):
             if e.frame.kind == "ROWS" and not distance.isdecimal():
-                binder.context.warn_extension(mysql_error(3586, label))
+                binder.context.warn_extension(mysql_error(ER.WINDOW_FRAME_ILLEGAL, label))
             elif e.frame.kind == "RANGE" and ordered[0].type.kind == "date":
-                binder.context.warn_extension(mysql_error(3588, label))
+                binder.context.warn_extension(mysql_error(ER.WINDOW_RANGE_FRAME_TEMPORAL_TYPE, label))
     return binder.add_row_form(e, lambda _, e: _compute_window(e, scope))
 
 
@@ -79,7 +79,7 @@ def _bind_function(binder: Binder, node: exp.Expression, scope: Scope) -> BoundW
     if name in WINDOW_ONLY:
         args = [binder.bind(argument, scope) for argument in node.expressions]
         if len(args) < _MIN_ARGUMENTS.get(name, 0):
-            raise mysql_error(1064, ")", 1)
+            raise mysql_error(ER.PARSE_ERROR, ")", 1)
         _check_count(binder.context, name, args)
         t = _derive_window_type(binder.context.settings, name, args)
         return BoundWindow(name, t, args, block=scope.block, width=len(args))
@@ -89,11 +89,11 @@ def _bind_function(binder: Binder, node: exp.Expression, scope: Scope) -> BoundW
         raise unsupported(f"{name} OVER")
     is_json = name in ("json_arrayagg", "json_objectagg")
     if is_json and len(node.expressions) != 1 + (name == "json_objectagg"):
-        raise mysql_error(1582, name.upper())
+        raise mysql_error(ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT, name.upper())
     # In a window over groups, the arguments resolve in the grouped scope and may contain aggregates.
     reads_rows, was_allowed = scope.group is None, scope.aggregates_allowed
     if reads_rows and scope.aggregate_depth:
-        raise mysql_error(1111)
+        raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
     scope.aggregates_allowed = True
     scope.aggregate_depth += reads_rows
     try:
@@ -122,7 +122,7 @@ def _check_count(context: BindContext, name: str, args: Sequence[BoundExpr]) -> 
     for count in args[:1] if name == "ntile" else args[1:2]:
         is_too_large = isinstance(count.constant, int) and count.constant >= 2**63
         if not count.type.integral or is_too_large or (name == "nth_value" and count.origin is not None):
-            context.warn_extension(mysql_error(1210, name))
+            context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, name))
 
 
 def _check_frame(frame: exp.Expression, ordered: list[BoundExpr], label: str) -> None:
@@ -131,22 +131,24 @@ def _check_frame(frame: exp.Expression, ordered: list[BoundExpr], label: str) ->
     start, end = (str(frame.args.get(side) or "CURRENT").upper() for side in ("start_side", "end_side"))
     is_unbounded = [isinstance(bound, str) and bound.upper() == "UNBOUNDED" for bound in bounds]
     if is_unbounded[0] and start == "FOLLOWING":
-        raise mysql_error(3584, label)
+        raise mysql_error(ER.WINDOW_FRAME_START_ILLEGAL, label)
     if is_unbounded[1] and end == "PRECEDING":
-        raise mysql_error(3585, label)
+        raise mysql_error(ER.WINDOW_FRAME_END_ILLEGAL, label)
     if _FRAME_SIDES.index(start) > _FRAME_SIDES.index(end):
-        raise mysql_error(3586, label)
+        raise mysql_error(ER.WINDOW_FRAME_ILLEGAL, label)
     for distance in (bound for bound in bounds if isinstance(bound, exp.Expression)):
         is_interval = isinstance(distance, exp.Interval)
         if str(frame.args["kind"]).upper() == "ROWS":
             if is_interval:
-                raise mysql_error(3596, label)
+                raise mysql_error(ER.WINDOW_ROWS_INTERVAL_USE, label)
         elif len(ordered) != 1 or ordered[0].type.kind in ("string", "binary", "json"):
-            raise mysql_error(3587, label)
+            raise mysql_error(ER.WINDOW_RANGE_FRAME_ORDER_TYPE, label)
         elif ordered[0].type.numeric and is_interval:
-            raise mysql_error(3589, label)
+            raise mysql_error(ER.WINDOW_RANGE_FRAME_NUMERIC_TYPE, label)
         elif ordered[0].type.kind in ("datetime", "time") and not is_interval:
-            raise mysql_error(3588, label)  # A DATE accepts a number of days, as an extension.
+            raise mysql_error(
+                ER.WINDOW_RANGE_FRAME_TEMPORAL_TYPE, label
+            )  # A DATE accepts a number of days, as an extension.
 
 
 def _bind_edge(binder: Binder, frame: exp.Expression, which: str, scope: Scope, label: str) -> FrameEdge:
@@ -157,22 +159,22 @@ def _bind_edge(binder: Binder, frame: exp.Expression, which: str, scope: Scope, 
     unit = unit_name(node.args["unit"]) if isinstance(node, exp.Interval) else ""
     e = binder.bind(node.this if unit else node, scope)
     if e.type.kind == "null" or e.operation == "neg":
-        raise mysql_error(3586, label)
+        raise mysql_error(ER.WINDOW_FRAME_ILLEGAL, label)
     if has_subquery(e) or any(part.origin is not None for part in e.walk()):
-        raise mysql_error(3590, label)
+        raise mysql_error(ER.WINDOW_RANGE_BOUND_NOT_CONSTANT, label)
     value = binder.context.pin(e)
     is_number = "_" not in unit and unit != "SECOND"
     distance = str(value).strip() if is_number else str(value)
     # The lowering writes the number without quotes.
     if value is None or (is_number and _FRAME_DISTANCE.fullmatch(distance) is None):
-        raise mysql_error(1210, "window frame")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "window frame")
     if not unit:
         return FrameEdge(side, distance)
     amount = str(max(-1, min(int(Decimal(distance)), MAX_FRAME_ROWS))) if is_number else distance
     if (parts := interval_parts(amount, unit, 0)) is None:
-        raise mysql_error(1210, "window frame")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "window frame")
     if parts[0] < 0 or parts[1] < 0:
-        raise mysql_error(3586, label)
+        raise mysql_error(ER.WINDOW_FRAME_ILLEGAL, label)
     return FrameEdge(side, distance, unit, (parts[0], int(parts[1])))
 
 

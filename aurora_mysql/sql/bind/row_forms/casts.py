@@ -8,6 +8,7 @@ from functools import partial
 
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, get_charset
 from aurora_mysql.core.programs import opcodes
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms import dates, zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -51,7 +52,7 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
             return cast_to_decimal(t, unwrap_json(value), warns=True)
         case "double" | "float":
             opcode = opcodes.Convert.FLOAT if t.kind == "float" else opcodes.Convert.DOUBLE
-            return cast(t, to_double(value), opcode, fallback=failure(1690, "DOUBLE", "expression"))
+            return cast(t, to_double(value), opcode, fallback=failure(ER.DATA_OUT_OF_RANGE, "DOUBLE", "expression"))
         case "geometry":
             return call_udf(t, "my_geometry_cast", to_bytes(value), types.result_type(t).name)
         case "json" if value.type.kind == "string" and not value.type.is_enum_or_set:

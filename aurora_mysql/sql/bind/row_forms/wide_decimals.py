@@ -7,7 +7,7 @@ from decimal import ROUND_HALF_UP, Context, Decimal
 from functools import partial
 
 from aurora_mysql.catalog.values.wide_decimal import SCALE, from_bignum, to_bignum
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.row_forms.nodes import python
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
@@ -43,7 +43,7 @@ def make_division(t: SqlType, name: str, *options: int) -> Callable[..., Decimal
 def divide_to_integer(t: SqlType, dividend: Decimal | float, divisor: Decimal | float) -> int:
     quotient = int(find_udf("my_quotient")(str(dividend), str(divisor)))
     if quotient not in (range(2**64) if t.kind == "uint" else range(-(2**63), 2**63)):
-        raise mysql_error(1690, "BIGINT UNSIGNED" if t.kind == "uint" else "BIGINT", "expression")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "BIGINT UNSIGNED" if t.kind == "uint" else "BIGINT", "expression")
     return quotient
 
 

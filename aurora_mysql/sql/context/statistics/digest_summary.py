@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from aurora_mysql.core.types import NativeTotals
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
@@ -26,7 +27,7 @@ MAX_SAMPLE_AGE_S: int = VARIABLES["performance_schema_max_digest_sample_age"].de
 #: The upper bounds of MySQL's latency buckets: 10 us, and then 50 buckets for each factor of ten.
 _BUCKET_BOUNDS_S = [1e-5 * 10 ** (number / 50) for number in range(449)]
 #: A statement that can't be parsed has no digest. Its text could also hold a password that can't be recognized.
-_PARSE_ERRORS = (1064, 1065)
+_PARSE_ERRORS = (ER.PARSE_ERROR, ER.EMPTY_QUERY)
 #: The clauses for which a statement builds an intermediate table.
 _GROUPING = re.compile(r" (?:GROUP BY|DISTINCT|UNION(?! ALL)) ")
 

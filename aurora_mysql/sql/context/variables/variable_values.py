@@ -7,7 +7,7 @@ from collections.abc import Callable
 from decimal import Decimal
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.variables.log_variables import try_normalize_audit_events
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED, try_normalize_tls_list
 from aurora_mysql.sql.context.variables.variable_definitions import Variable
@@ -29,14 +29,14 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
     """Return `value` as the variable stores it. Raises MySQLError. An integer is clamped with a warning."""
     default = variable.default
     if isinstance(value, str | bytes) and len(value) > _MAX_VALUE_LENGTH:
-        raise mysql_error(1231, name, value[:200])
+        raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value[:200])
     if name.startswith(("character_set_", "collation_")) and str(value).upper() == "NULL":
         value = "NULL"  # SET passes a bare word on as it was written.
     if value == "NULL" and not isinstance(default, int | float):
         if name == "character_set_results":
             # NULL disables the conversion of results.
             return None
-        raise mysql_error(1231, name, value)
+        raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
     if name == "sql_mode":
         return _sql_mode(value)
     if name == "time_zone":
@@ -51,19 +51,19 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
         return _integer(name, variable, value, warn)
     if isinstance(default, float):
         if isinstance(value, str | bytes):
-            raise mysql_error(1232, name)
+            raise mysql_error(ER.WRONG_TYPE_FOR_VAR, name)
         return float(value)
     if name.startswith(("character_set_", "collation_")):
         return _charset(name, value)
     if not isinstance(value, str):
-        raise mysql_error(1232, name)
+        raise mysql_error(ER.WRONG_TYPE_FOR_VAR, name)
     if name == "server_audit_events":
         if (events := try_normalize_audit_events(value)) is None:
-            raise mysql_error(1231, name, value)
+            raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
         return events
     if name in OFFERED:
         if (names := try_normalize_tls_list(name, value)) is None:
-            raise mysql_error(1231, name, value)
+            raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
         return names
     return value
 
@@ -76,23 +76,23 @@ def _boolean(name: str, value: Value) -> bool:
         return True
     if text in ("0", "OFF", "FALSE"):
         return False
-    raise mysql_error(1231, name, value)
+    raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
 
 
 def _integer(name: str, variable: Variable, value: Value, warn: Warn) -> Value:
     if name == "timestamp" and isinstance(value, int | float | Decimal):
         if value < 0:
-            warn("Warning", 1292, f"Truncated incorrect timestamp value: '{value}'")
+            warn("Warning", ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect timestamp value: '{value}'")
             return 0
         if value > _MAX_TIMESTAMP_S:
-            raise mysql_error(1231, name, value)
+            raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
         # The fraction is rounded to microseconds, but never up to the next second.
         return value if isinstance(value, int) else int(value) + min(round(float(value % 1), 6), 0.999999)
     if isinstance(value, bool) or not isinstance(value, int):
-        raise mysql_error(1232, name)
+        raise mysql_error(ER.WRONG_TYPE_FOR_VAR, name)
     bounded = min(max(value, variable.low), variable.high)
     if bounded != value:
-        warn("Warning", 1292, f"Truncated incorrect {name} value: '{value}'")
+        warn("Warning", ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect {name} value: '{value}'")
     return bounded
 
 
@@ -102,7 +102,7 @@ def _choice(name: str, choices: tuple[str, ...], value: Value) -> str:
     for choice in choices:
         if str(value).upper().replace(" ", "-") == choice.upper().replace(" ", "-"):
             return choice
-    raise mysql_error(1231, name, value)
+    raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
 
 
 def _sql_mode(value: Value) -> str:
@@ -111,10 +111,10 @@ def _sql_mode(value: Value) -> str:
 
 def _locale(name: str, value: Value) -> str:
     if not isinstance(value, str | int):
-        raise mysql_error(1232, name)
+        raise mysql_error(ER.WRONG_TYPE_FOR_VAR, name)
     locale = find_locale(value)
     if locale is None:
-        raise mysql_error(1649, value)
+        raise mysql_error(ER.UNKNOWN_LOCALE, value)
     return locale.name
 
 
@@ -129,11 +129,11 @@ def _time_zone(value: Value) -> str:
             return f"{offset[1]}{int(offset[2]):02d}:{offset[3]}"
     elif (found := zone(name)) is not None:
         return str(found)  # the zone's own spelling
-    raise mysql_error(1298, name)
+    raise mysql_error(ER.UNKNOWN_TIME_ZONE, name)
 
 
 def _charset(name: str, value: Value) -> str:
     text = str(value)
     if name in ("character_set_client", "character_set_results") and text.lower() in WIDE_CHARSETS:
-        raise mysql_error(1231, name, text)
+        raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, text)
     return get_collation(text).name if name.startswith("collation_") else get_charset(text).name

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from aurora_mysql.catalog.values.json_format import dump_json
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.documents.schema_validator import Violation, find_violation
 from aurora_mysql.sql.functions.documents.schemas import Schema
 from aurora_mysql.sql.functions.parameters import STRING, WARNINGS
@@ -19,7 +19,7 @@ from aurora_mysql.util.memoize import bounded_cache
 def _load_schema(text: str, function: str) -> Schema:
     root = parse_argument(text, 1, function)
     if not isinstance(root, dict):
-        raise mysql_error(3853, 1, function, "object")
+        raise mysql_error(ER.INVALID_JSON_TYPE, 1, function, "object")
     return Schema(root)
 
 

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 import regex
 
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.functions.documents.schemas import (
     LOCATION,
     MEMBERS,
@@ -131,9 +131,9 @@ def _matches(pattern: regex.Pattern[str], text: str) -> bool:
     try:
         return pattern.search(text, concurrent=True, timeout=_PATTERN_TIMEOUT_S) is not None
     except TimeoutError:
-        raise mysql_error(3699) from None
+        raise mysql_error(ER.REGEXP_TIME_OUT) from None
     except MemoryError:
-        raise mysql_error(3698) from None
+        raise mysql_error(ER.REGEXP_STACK_OVERFLOW) from None
 
 
 def _pattern(_: _Validator, pattern: regex.Pattern[str], instance: JsonNode, __: Subschema) -> list[Exception]:

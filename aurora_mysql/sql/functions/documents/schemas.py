@@ -15,7 +15,7 @@ from urllib.parse import quote, unquote
 import regex
 
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.udf.numeric import parse_clamped_integer
 
 #: The key under which a reduced schema has its location in the client's schema.
@@ -69,7 +69,7 @@ def _try_compile(pattern: JsonNode) -> regex.Pattern[str] | None:
     nested = math.prod(max(parse_clamped_integer(count), 1) for after_group, count in counts if after_group)
     single = sum(parse_clamped_integer(count) for after_group, count in counts if not after_group)
     if nested * max(1, single) > _MAX_REPETITIONS:
-        raise mysql_error(3698)
+        raise mysql_error(ER.REGEXP_STACK_OVERFLOW)
     try:
         return regex.compile(pattern, regex.ASCII, cache_pattern=False)
     except (regex.error, ValueError, RecursionError, OverflowError):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.documents.xml_tree import XmlError, parse_xml
 from aurora_mysql.sql.functions.documents.xpath import compile_xpath
 from aurora_mysql.sql.functions.documents.xpath_values import Context, Document, to_string
@@ -16,7 +16,7 @@ def _try_parse(text: str, is_case_sensitive: bool, session: int) -> Context | No
     try:
         return Context(Document(parse_xml(text), is_case_sensitive, session))
     except XmlError as error:
-        conversion_warning(session, 1525, mysql_error(1525, "XML", str(error)).message)
+        conversion_warning(session, ER.WRONG_VALUE, mysql_error(ER.WRONG_VALUE, "XML", str(error)).message)
         return None
 
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from functools import partial
 
-from aurora_mysql.errors import ERRORS, MySQLError, unsupported
+from aurora_mysql.errors import ER, ERRORS, MySQLError, unsupported
 from aurora_mysql.sql.functions.documents.xpath_values import (
     AXES,
     FUNCTIONS,
@@ -30,7 +30,7 @@ _ANY_DEPTH = Step("descendant-or-self", None)
 
 
 def xpath_error(message: str) -> MySQLError:
-    return MySQLError(1105, ERRORS[1105][0], message)
+    return MySQLError(ER.UNKNOWN_ERROR, ERRORS[ER.UNKNOWN_ERROR][0], message)
 
 
 @bounded_cache(calls=256, items=100_000)

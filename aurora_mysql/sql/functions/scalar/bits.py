@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import operator
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import UNSIGNED
 from aurora_mysql.sql.functions.registry import builtin
 from aurora_mysql.sql.type_rules import types
@@ -26,7 +26,7 @@ def bit_count(bits: int) -> int:
 @udf("my_combine_bytes", ["BLOB", "BLOB", "VARCHAR"], "BLOB")
 def _combine_bytes(left: bytes, right: bytes, op: str) -> bytes:
     if len(left) != len(right):
-        raise mysql_error(3513)
+        raise mysql_error(ER.INVALID_BITWISE_OPERANDS_SIZE)
     bits: int = _OPERATORS[op](int.from_bytes(left), int.from_bytes(right))
     return bits.to_bytes(len(left))
 

@@ -8,7 +8,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.registry import FIRST, Volatility, declare, special
 from aurora_mysql.sql.functions.scalar.temporal_conversion import list_strings
 from aurora_mysql.sql.type_rules import types
@@ -28,9 +28,9 @@ def _derive_current_type(kind: str, args: Sequence[Typed]) -> SqlType:
     try:
         digits = int(literal)
     except ValueError:
-        raise mysql_error(1064, literal, 1) from None
+        raise mysql_error(ER.PARSE_ERROR, literal, 1) from None
     if digits > 6:
-        raise mysql_error(1426, digits, "now", 6)
+        raise mysql_error(ER.TOO_BIG_PRECISION, digits, "now", 6)
     return SqlType(kind, scale=digits)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.functions.parameters import STRING
 from aurora_mysql.sql.functions.registry import builtin, unbounded_length
 from aurora_mysql.sql.parse.grammar.statements import check_parameters, check_text
@@ -18,10 +18,10 @@ def _check_syntax(sql: str) -> None:
     """Raise 1064 or 1065 unless `sql` is one statement. Only queries and DML are checked against the grammar."""
     statements = split(sql)
     if not statements:
-        raise mysql_error(1065)
+        raise mysql_error(ER.EMPTY_QUERY)
     statement = statements[-1]
     if len(statements) > 1 or statement.type not in _DIGESTED:
-        raise mysql_error(1064, statement.text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     check_parameters(statement)
     if statement.type in PARAMETERIZED_STATEMENTS:
         check_text(statement.text)
@@ -32,7 +32,7 @@ def _parse_digest(sql: str) -> Digest:
         try:
             _check_syntax(sql)
         except MySQLError as error:
-            raise mysql_error(3676, error.message) from None
+            raise mysql_error(ER.PARSE_ERROR_IN_DIGEST_FN, error.message) from None
     return compute_digest(sql)
 
 

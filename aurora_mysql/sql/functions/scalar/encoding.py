@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.padding import PKCS7
 
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS, Implicit
 from aurora_mysql.sql.functions.registry import (
     Volatility,
@@ -137,7 +137,7 @@ def uncompress(data: bytes) -> bytes | None:
 def random_bytes(length: int) -> bytes:
     """Return cryptographically secure bytes. Raises 1690 unless `length` is 1 to 1024."""
     if not 1 <= length <= 1024:
-        raise mysql_error(1690, "length", "random_bytes")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "length", "random_bytes")
     return os.urandom(length)
 
 
@@ -155,7 +155,7 @@ def _cipher(key: bytes, vector: bytes, mode: str, function: str) -> Cipher[modes
     if block_mode == "ecb":
         return Cipher(algorithms.AES(bytes(folded)), modes.ECB())
     if len(vector) < _AES_BLOCK_BYTES:
-        raise mysql_error(1882, function, _AES_BLOCK_BYTES)
+        raise mysql_error(ER.AES_INVALID_IV, function, _AES_BLOCK_BYTES)
     return Cipher(algorithms.AES(bytes(folded)), modes.CBC(vector[:_AES_BLOCK_BYTES]))
 
 

@@ -6,7 +6,7 @@ import string
 from collections.abc import Sequence
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
 from aurora_mysql.sql.functions.registry import builtin, declare, string_like, unbounded_length
 from aurora_mysql.sql.type_rules import types
@@ -75,7 +75,7 @@ def known_locale(name: str, session: int) -> str:
     """Return `name` if it is a locale, and otherwise the default locale with a warning."""
     if find_locale(name) is not None:
         return name
-    conversion_warning(session, 1649, mysql_error(1649, name).message)
+    conversion_warning(session, ER.UNKNOWN_LOCALE, mysql_error(ER.UNKNOWN_LOCALE, name).message)
     return DEFAULT_LOCALE
 
 

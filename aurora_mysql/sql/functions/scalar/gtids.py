@@ -8,7 +8,7 @@ import time
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.replica_control import parse_file_number
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -27,7 +27,7 @@ def _parse(text: str) -> GtidSet:
     try:
         return GtidSet.parse(text)
     except BinlogError:
-        raise mysql_error(1772, text) from None
+        raise mysql_error(ER.MALFORMED_GTID_SET_SPECIFICATION, text) from None
 
 
 @builtin("gtid_subset", args=(STRING, STRING), returns=types.BOOL)
@@ -43,13 +43,13 @@ def gtid_subtract(gtids: str, removed: str) -> str:
 def _compute_deadline_s(timeout: Value, function: str) -> float:
     timeout_s = 0 if timeout is None else string_double(to_text(timeout))
     if timeout_s < 0:
-        raise mysql_error(1210, function)
+        raise mysql_error(ER.WRONG_ARGUMENTS, function)
     return time.monotonic() + (timeout_s or math.inf)
 
 
 async def _wait_for_gtids(services: InstanceServices, ctx: SessionContext, gtids: Value, timeout: Value = 0) -> int:
     if not services.engine.is_writer:
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     wanted = _parse("NULL" if gtids is None else to_text(gtids))
     deadline_s = _compute_deadline_s(timeout, "WAIT_FOR_EXECUTED_GTID_SET")
     while not wanted.is_subset(_parse(str(services.variables.get("gtid_executed", ctx, "global")))):

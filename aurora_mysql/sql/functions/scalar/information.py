@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.timestamp_default import local_default
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of
 from aurora_mysql.sql.context import named_locks
 from aurora_mysql.sql.context.plan import PlanContext
@@ -151,7 +151,7 @@ special("default", DEFAULT_OF.lower())
 def default_of(column: Column) -> exp.Expression:
     """Return the expression that DEFAULT(column) stands for. Raises 1364 if the column has no default."""
     if column.default is None and (column.default_dropped or not column.nullable) and not column.auto_increment:
-        raise mysql_error(1364, column.name)
+        raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, column.name)
     sql = column.default or ("0" if column.auto_increment else "NULL")
     if local_default(column) != column.default:
         # The cast converts the literal's offset to the session's time zone.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.registry import special
 from aurora_mysql.sql.parse.tokens.keywords import INTERVAL_UNITS
 from aurora_mysql.sql.parse.trees import Node
@@ -34,7 +34,7 @@ def unit_name(node: Node) -> str:
     """Return the interval unit that `node` names. Raises 1064 for an unknown one."""
     name = str(node.name).upper().removeprefix("SQL_TSI_")
     if name not in INTERVAL_UNITS:
-        raise mysql_error(1064, node.name, 1)
+        raise mysql_error(ER.PARSE_ERROR, node.name, 1)
     return name
 
 

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundCast
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
 from aurora_mysql.sql.functions.registry import builtin, declare, special
@@ -60,7 +60,7 @@ def _sort_keys(value: JsonNode) -> JsonNode:
 @_document_function("json_object", rest=(STRING, JSON_VALUE))
 def json_object(*pairs: str | None) -> str:
     if None in pairs[::2]:
-        raise mysql_error(3158)
+        raise mysql_error(ER.JSON_DOCUMENT_NULL_KEY)
     return dump_json(dict(zip(pairs[::2], map(_load_value, pairs[1::2]), strict=True)))
 
 
@@ -92,7 +92,7 @@ def json_unquote(value: str) -> str:
     try:
         return parse_string(value, strict=False)
     except json.JSONDecodeError as error:
-        raise mysql_error(3141, 1, "json_unquote", error.msg, error.pos, "") from None
+        raise mysql_error(ER.INVALID_JSON_TEXT_IN_PARAM, 1, "json_unquote", error.msg, error.pos, "") from None
 
 
 _BIGINT_DIGITS = 18
@@ -117,7 +117,9 @@ def count_whole_digits(returning: BoundCast) -> int:
 def make_range_error(returning: BoundCast | None) -> MySQLError:
     name = "string" if returning is None else returning.target
     return mysql_error(
-        1690, {"int": "SIGNED", "uint": "UNSIGNED", "binary": "STRING"}.get(name, name.upper()), "json_value"
+        ER.DATA_OUT_OF_RANGE,
+        {"int": "SIGNED", "uint": "UNSIGNED", "binary": "STRING"}.get(name, name.upper()),
+        "json_value",
     )
 
 
@@ -249,7 +251,7 @@ def member_of(value: str, array: str) -> bool:
 def _wants_all(mode: str, function: str) -> bool:
     """Parse a 'one' or 'all' argument. Raises 3154."""
     if mode.lower() not in ("one", "all"):
-        raise mysql_error(3154, function)
+        raise mysql_error(ER.JSON_BAD_ONE_OR_ALL_ARG, function)
     return mode.lower() == "all"
 
 
@@ -325,7 +327,7 @@ def _array_append(root: JsonNode, path: str, value: JsonNode) -> JsonNode:
 def _array_insert(root: JsonNode, path: str, value: JsonNode) -> JsonNode:
     steps = parse_simple_path(path)
     if not steps or not isinstance(steps[-1], int):
-        raise mysql_error(3165)
+        raise mysql_error(ER.INVALID_JSON_PATH_ARRAY_CELL)
     for parent in value_at(root, steps[:-1]):
         if isinstance(parent, list):
             parent.insert(steps[-1] if steps[-1] >= 0 else max(0, len(parent) + steps[-1]), value)
@@ -345,7 +347,7 @@ def json_remove(document: str, *paths: str) -> str:
     for path in paths:
         steps = parse_simple_path(path)
         if not steps:
-            raise mysql_error(3153)
+            raise mysql_error(ER.JSON_VACUOUS_PATH)
         steps = resolve_steps(root, steps)
         for parent in value_at(root, steps[:-1]) if steps else ():
             if isinstance(parent, dict) and isinstance(steps[-1], str):

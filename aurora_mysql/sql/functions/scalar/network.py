@@ -6,7 +6,7 @@ import ipaddress
 import re
 import uuid
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, Parameter
 from aurora_mysql.sql.functions.registry import Volatility, builtin
 from aurora_mysql.sql.type_rules import types
@@ -95,7 +95,7 @@ def is_uuid(value: str) -> bool:
 @builtin("uuid_to_bin", args=(STRING, INT), returns=types.BINARY, max_length=16)
 def uuid_to_bin(value: str, swap: int = 0) -> bytes:
     if _UUID.fullmatch(value) is None:
-        raise mysql_error(1411, "string", value[:_MAX_QUOTED_CHARS], "uuid_to_bin")
+        raise mysql_error(ER.WRONG_VALUE_FOR_TYPE, "string", value[:_MAX_QUOTED_CHARS], "uuid_to_bin")
     data = uuid.UUID(value).bytes
     return data[6:8] + data[4:6] + data[0:4] + data[8:] if swap else data
 
@@ -103,5 +103,5 @@ def uuid_to_bin(value: str, swap: int = 0) -> bytes:
 @builtin("bin_to_uuid", args=(BYTES, INT), returns=types.STRING, max_length=36)
 def bin_to_uuid(data: bytes, swap: int = 0) -> str:
     if len(data) != 16:
-        raise mysql_error(1411, "string", data[:_MAX_QUOTED_CHARS].decode("latin1"), "bin_to_uuid")
+        raise mysql_error(ER.WRONG_VALUE_FOR_TYPE, "string", data[:_MAX_QUOTED_CHARS].decode("latin1"), "bin_to_uuid")
     return str(uuid.UUID(bytes=data[4:8] + data[2:4] + data[0:2] + data[8:] if swap else data))

@@ -9,7 +9,7 @@ from functools import partial
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Opcode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.parameters import DOUBLE
@@ -50,7 +50,7 @@ _math_function(opcodes.Math.RADIANS, math.radians)
 @builtin("degrees", args=(DOUBLE,), returns=types.DOUBLE, opcode=opcodes.Math.DEGREES)
 def degrees(x: float) -> float:
     if math.isinf(result := math.degrees(x)):
-        raise mysql_error(1690, "DOUBLE", f"degrees({x})")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"degrees({x})")
     return result
 
 
@@ -59,13 +59,13 @@ def exp_(x: float) -> float:
     try:
         return math.exp(x)
     except OverflowError:
-        raise mysql_error(1690, "DOUBLE", f"exp({x})") from None
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"exp({x})") from None
 
 
 @builtin("cot", args=(DOUBLE,), returns=types.DOUBLE)
 def cot(angle: float) -> float:
     if not (tangent := math.tan(angle)) or math.isinf(1 / tangent):
-        raise mysql_error(1690, "DOUBLE", f"cot({angle})")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"cot({angle})")
     return 1 / tangent
 
 
@@ -79,7 +79,7 @@ def pow_(base: float, exponent: float) -> float:
     try:
         return math.pow(base, exponent)
     except (OverflowError, ValueError):
-        raise mysql_error(1690, "DOUBLE", f"pow({base},{exponent})") from None
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"pow({base},{exponent})") from None
 
 
 @builtin("sign", args=(DOUBLE,), returns=types.INT, sql="CAST(sign({0}) AS BIGINT)")

@@ -19,7 +19,7 @@ from typing import TypeVar, Unpack
 import regex
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit, Parameter
 from aurora_mysql.sql.functions.registry import (
     SAME_STRING,
@@ -47,7 +47,6 @@ _TIME_SLICE_S = 0.002
 _LIMIT_UNIT_S = 0.003
 #: A simple pattern searches a string of this length within the time slice.
 _MAX_UNTIMED_CHARS = 2000
-_NO_SUCH_GROUP = 3686
 _REPETITION = re.compile(r"(?<!\\)[*+?{]")
 _REPEATED_GROUP = re.compile(r"\)[*+?{]")
 #: The letters of a match type, with ICU's letters for the same modes.
@@ -83,15 +82,15 @@ def _compile(pattern: str, flags: str) -> _Pattern:
 
 def _compile_icu(pattern: str, flags: str) -> _Pattern:
     if not set(flags) <= set("cimnu"):
-        raise mysql_error(1210, "regexp_like")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "regexp_like")
     options = regex.VERSION1 | regex.FULLCASE | (regex.IGNORECASE if flags.rfind("i") > flags.rfind("c") else 0)
     modes = frozenset(mode for flag, mode in _ICU_MODES.items() if flag in flags)
     try:
         compiled = regex.compile(translate_pattern(pattern, modes), options, cache_pattern=False)
     except RecursionError:
-        raise mysql_error(3698) from None
+        raise mysql_error(ER.REGEXP_STACK_OVERFLOW) from None
     except (regex.error, OverflowError):
-        raise mysql_error(3690) from None
+        raise mysql_error(ER.REGEXP_UNIMPLEMENTED) from None
     return _Pattern(compiled, len(_REPETITION.findall(pattern)) < 2 and not _REPEATED_GROUP.search(pattern))
 
 
@@ -154,7 +153,7 @@ def _to_template(replacement: str, pattern: str, compiled: _Pattern) -> str:
         try:
             return translate_replacement(replacement, compiled.compiled)
         except MySQLError as error:
-            if error.errno == _NO_SUCH_GROUP or not pattern.startswith(_OLD_SYNTAX_MARK):
+            if error.errno == ER.REGEXP_INDEX_OUTOFBOUNDS_ERROR or not pattern.startswith(_OLD_SYNTAX_MARK):
                 raise
     return re.sub(r"\$(\d)", r"\\\1", replacement.replace("\\", "\\\\"))
 
@@ -174,16 +173,16 @@ def _run_with_limit(pattern: _Pattern, value: str, limit: int, session: int, sea
     try:
         return search(concurrent=True, timeout=limit * _LIMIT_UNIT_S if limit else None)
     except TimeoutError:
-        raise mysql_error(3699) from None
+        raise mysql_error(ER.REGEXP_TIME_OUT) from None
     except MemoryError:
-        raise mysql_error(3698) from None
+        raise mysql_error(ER.REGEXP_STACK_OVERFLOW) from None
 
 
 def _check_start(name: str, value: str, start: int) -> None:
     if start < 1:
-        raise mysql_error(1583, name)
+        raise mysql_error(ER.WRONG_PARAMETERS_TO_NATIVE_FCT, name)
     if start > len(value) + 1:
-        raise mysql_error(3686)
+        raise mysql_error(ER.REGEXP_INDEX_OUTOFBOUNDS_ERROR)
 
 
 def _find_match(
@@ -241,9 +240,9 @@ def regexp_instr(
     session: int = 0,
 ) -> int:
     if end not in (0, 1):
-        raise mysql_error(1210, "regexp_instr: return_option must be 1 or 0.")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "regexp_instr: return_option must be 1 or 0.")
     if not 1 <= start <= max(len(value), 1):
-        raise mysql_error(3686)
+        raise mysql_error(ER.REGEXP_INDEX_OUTOFBOUNDS_ERROR)
     # Unlike in the other functions, `^` matches at `start`.
     match = _find_match(value[start - 1 :], pattern, 1, occurrence, flags, limit, session)
     return 0 if match is None else int(match.end() if end else match.start()) + start
@@ -310,5 +309,5 @@ def _check_size(value: str, template: str, matches: Iterable[regex.Match[str]], 
         if size - (len(value) - match.end()) > max_size:  # later matches may remove the rest of `value`
             break
     if size > max_size:
-        raise mysql_error(3684)
+        raise mysql_error(ER.REGEXP_BUFFER_OVERFLOW)
     check_memory(size)

@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import DATE, DATETIME, INT
 from aurora_mysql.sql.functions.registry import builtin, declare, special
 from aurora_mysql.sql.type_rules import types
@@ -61,7 +61,7 @@ def yearweek(value: dt.datetime, mode: int = 0) -> int:
 def _period_months(period: int, function: str) -> int:
     year, month = divmod(period, 100)
     if year < 0 or not 1 <= month <= 12:
-        raise mysql_error(1210, function)
+        raise mysql_error(ER.WRONG_ARGUMENTS, function)
     year += 2000 if year < 70 else 1900 if year < 100 else 0
     return year * 12 + month - 1
 

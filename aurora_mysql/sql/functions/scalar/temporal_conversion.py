@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
 from aurora_mysql.sql.functions.registry import builtin, declare, special, unbounded_length
 from aurora_mysql.sql.type_rules import types
@@ -78,7 +79,11 @@ def maketime(hours: int, minutes: int, seconds: float, warn: int) -> dt.timedelt
         return None
     value = dt.timedelta(hours=min(abs(hours), 839), minutes=minutes, seconds=seconds)
     if value > MAX_TIME:
-        conversion_warning(warn, 1292, f"Truncated incorrect time value: '{hours}:{minutes:02d}:{int(seconds):02d}'")
+        conversion_warning(
+            warn,
+            ER.TRUNCATED_WRONG_VALUE,
+            f"Truncated incorrect time value: '{hours}:{minutes:02d}:{int(seconds):02d}'",
+        )
     return min(value, MAX_TIME) * (-1 if hours < 0 else 1)
 
 

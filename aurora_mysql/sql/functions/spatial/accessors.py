@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import EMPTY, FUNCTION_NAME, Geometry, Kind, SpatialError, make_envelope, make_point
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored
@@ -40,7 +41,7 @@ def _access_coordinate(axis: int, is_angle: bool, shape: Shape, value: float | N
     """Return a coordinate, or the point with `value` for it. Unless `is_angle`, `axis` is in the system's order."""
     require_kind(shape.geometry, Kind.POINT)
     if is_angle and not shape.system.is_geographic:
-        raise SpatialError(3726, FUNCTION_NAME, shape.system.srid)
+        raise SpatialError(ER.SRS_NOT_GEOGRAPHIC, FUNCTION_NAME, shape.system.srid)
     if shape.system.is_latitude_first and not is_angle:
         axis = 1 - axis
     position: list[float] = list(shape.geometry.parts[0])

@@ -6,6 +6,7 @@ import struct
 from dataclasses import replace
 from functools import partial
 
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial import geodesy, measures, operations, relations
 from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, Kind, SpatialError, check_size
 from aurora_mysql.spatial.operations import BufferStyle
@@ -60,11 +61,15 @@ def distance(first: Shape, second: Shape, unit: str | None = None) -> float | No
 def sphere_distance(first: Shape, second: Shape, radius: float | None = None) -> float:
     system = first.system
     if system.srid and not system.is_geographic:
-        raise SpatialError(3705, FUNCTION_NAME, format_kinds(first, second))
+        raise SpatialError(ER.NOT_IMPLEMENTED_FOR_PROJECTED_SRS, FUNCTION_NAME, format_kinds(first, second))
     if radius is not None and radius <= 0:
-        raise SpatialError(3706, FUNCTION_NAME)
+        raise SpatialError(ER.NONPOSITIVE_RADIUS, FUNCTION_NAME)
     if not {first.geometry.kind, second.geometry.kind} <= {Kind.POINT, Kind.MULTIPOINT}:
-        raise SpatialError(3618 if system.srid else 3704, FUNCTION_NAME, format_kinds(first, second))
+        raise SpatialError(
+            ER.NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS if system.srid else ER.NOT_IMPLEMENTED_FOR_CARTESIAN_SRS,
+            FUNCTION_NAME,
+            format_kinds(first, second),
+        )
     if system.srid:
         geodesy.require_degrees(system)
         radius = radius or (2 * system.semi_major_m + system.semi_major_m * (1 - system.flattening)) / 3
@@ -124,7 +129,9 @@ def buffer_strategy(name: str, number: float | None = None) -> bytes:
     if name not in _STRATEGIES or needs_number != (number is not None) or (number is not None and number <= 0):
         raise wrong_arguments()
     if name != "join_miter" and (number or 0) > _MAX_CIRCLE_POINTS:
-        raise SpatialError(3134, "points_per_circle", _MAX_CIRCLE_POINTS, FUNCTION_NAME)
+        raise SpatialError(
+            ER.GIS_MAX_POINTS_IN_GEOMETRY_OVERFLOWED, "points_per_circle", _MAX_CIRCLE_POINTS, FUNCTION_NAME
+        )
     return _STRATEGY.pack(_STRATEGIES.index(name) + 1, number or 0)
 
 
@@ -163,7 +170,7 @@ def _measure_line(line: Shape) -> float:
 
 def _check_distance(distance: float, limit: float) -> None:
     if not 0 <= distance <= limit:
-        raise SpatialError(1690, "Distance", FUNCTION_NAME)
+        raise SpatialError(ER.DATA_OUT_OF_RANGE, "Distance", FUNCTION_NAME)
 
 
 @_calculation("st_pointatdistance", args=(SHAPE, DOUBLE))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.spatial.casts import cast_geometry
 from aurora_mysql.spatial.geometry import (
     MEMBER_KINDS,
@@ -83,7 +83,7 @@ def collect_stored(values: list[bytes | None]) -> bytes | None:
     srid = read_srid(present[0])
     for value in present:
         if read_srid(value) != srid:
-            raise mysql_error(4034, "st_collect", srid, read_srid(value))
+            raise mysql_error(ER.GIS_DIFFERENT_SRIDS_AGGREGATION, "st_collect", srid, read_srid(value))
     try:
         check_size(sum(map(len, present)) // 32, len(present))  # before parsing: a position takes under 32 bytes
         stored = write_stored(collect([read_stored(value) for value in present]), srid)

@@ -12,6 +12,7 @@ from itertools import chain, cycle
 from typing import TypeVar, Unpack
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, Kind, SpatialError, make_line
 from aurora_mysql.spatial.reference_systems import MAX_SRID, PLANE, ReferenceSystem, get_system
 from aurora_mysql.spatial.shape import Shape, decode_shape
@@ -74,7 +75,7 @@ def _make_evaluator(function: Function, compute: Callable[..., object], checks_r
             shapes = [argument for argument in arguments if isinstance(argument, Shape)]
             systems = [shape.system for shape in shapes] or [PLANE]
             if systems[0].srid != systems[-1].srid:
-                raise SpatialError(3033, name, systems[0].srid, systems[-1].srid)
+                raise SpatialError(ER.GIS_DIFFERENT_SRIDS, name, systems[0].srid, systems[-1].srid)
             for shape in shapes if checks_range and systems[0].is_geographic else ():
                 if shape.geometry.kind is Kind.POINT:
                     shape.system.check_range(shape.geometry, is_argument=True)
@@ -96,26 +97,28 @@ def _to_sql_value(result: object, system: ReferenceSystem) -> Value:
             check_stored(stored)  # the size limits
         return stored
     if isinstance(result, float) and not math.isfinite(result):
-        raise SpatialError(1690, "Result", FUNCTION_NAME)
+        raise SpatialError(ER.DATA_OUT_OF_RANGE, "Result", FUNCTION_NAME)
     return int(result) if isinstance(result, bool) else result
 
 
 def find_system(srid: int) -> ReferenceSystem:
     """Return the reference system of an SRID argument. Raises 1690, 3548."""
     if not 0 <= srid <= MAX_SRID:
-        raise SpatialError(1690, "SRID", FUNCTION_NAME)
+        raise SpatialError(ER.DATA_OUT_OF_RANGE, "SRID", FUNCTION_NAME)
     return get_system(srid)
 
 
 def require_kind(geometry: Geometry, *kinds: Kind) -> None:
     if geometry.kind not in kinds:
-        raise SpatialError(3516, "/".join(kind.name for kind in kinds), geometry.kind.name, FUNCTION_NAME)
+        raise SpatialError(
+            ER.UNEXPECTED_GEOMETRY_TYPE, "/".join(kind.name for kind in kinds), geometry.kind.name, FUNCTION_NAME
+        )
 
 
 def require_plane(*shapes: Shape, suffix: str = "") -> None:
     """Raise 3618 for geographic shapes. `suffix` follows their types in the message."""
     if shapes[0].system.is_geographic:
-        raise SpatialError(3618, FUNCTION_NAME, format_kinds(*shapes) + suffix)
+        raise SpatialError(ER.NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS, FUNCTION_NAME, format_kinds(*shapes) + suffix)
 
 
 def format_kinds(*shapes: Shape) -> str:
@@ -123,4 +126,4 @@ def format_kinds(*shapes: Shape) -> str:
 
 
 def wrong_arguments() -> SpatialError:
-    return SpatialError(1210, FUNCTION_NAME)
+    return SpatialError(ER.WRONG_ARGUMENTS, FUNCTION_NAME)

@@ -9,7 +9,7 @@ from typing import AnyStr
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.catalog.values.text_format import format_double
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.spatial.geohash import encode_geohash, try_decode_geohash
 from aurora_mysql.spatial.geojson import read_geojson, read_geojson_srid, write_geojson
 from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, Kind, Position, SpatialError, make_point
@@ -53,13 +53,13 @@ def _is_latitude_first(system: ReferenceSystem, options: str) -> bool:
     for option in options.split(",") if options.strip() else ():
         key, _, value = (part.strip().lower() for part in option.partition("="))
         if not key or not value:
-            raise SpatialError(3560, option[:192], "=", FUNCTION_NAME)
+            raise SpatialError(ER.INVALID_OPTION_KEY_VALUE_PAIR, option[:192], "=", FUNCTION_NAME)
         if key != "axis-order":
-            raise SpatialError(3558, key[:192], FUNCTION_NAME)
+            raise SpatialError(ER.INVALID_OPTION_KEY, key[:192], FUNCTION_NAME)
         if order:
-            raise SpatialError(3564, key, FUNCTION_NAME)
+            raise SpatialError(ER.DUPLICATE_OPTION_KEY, key, FUNCTION_NAME)
         if value not in ("lat-long", "long-lat", "srid-defined"):
-            raise SpatialError(3559, value[:192], key, FUNCTION_NAME)
+            raise SpatialError(ER.INVALID_OPTION_VALUE, value[:192], key, FUNCTION_NAME)
         order = value
     return system.is_geographic and (order == "lat-long" or (order != "long-lat" and system.is_latitude_first))
 
@@ -71,7 +71,7 @@ def _parse(
     is_latitude_first = _is_latitude_first(system, options)
     geometry = read(source)
     if not kind.includes(geometry.kind):
-        raise SpatialError(3516, format_name, geometry.kind.name, FUNCTION_NAME)
+        raise SpatialError(ER.UNEXPECTED_GEOMETRY_TYPE, format_name, geometry.kind.name, FUNCTION_NAME)
     if is_latitude_first:
         geometry = geometry.swap_axes()
     system.check_range(geometry)
@@ -101,9 +101,9 @@ def as_binary(shape: Shape, options: str = "") -> bytes:
 @spatial("st_asgeojson", args=(SHAPE, INT, INT), returns=types.JSON)
 def as_geojson(shape: Shape, decimals: int = _MAX_INT, options: int = 0) -> str:
     if not 0 <= decimals <= _MAX_INT:
-        raise SpatialError(1411, "max decimal digits", decimals, FUNCTION_NAME)
+        raise SpatialError(ER.WRONG_VALUE_FOR_TYPE, "max decimal digits", decimals, FUNCTION_NAME)
     if not 0 <= options <= _WITH_BOX | _SHORT_CRS | _LONG_CRS:
-        raise SpatialError(1411, "options", options, FUNCTION_NAME)
+        raise SpatialError(ER.WRONG_VALUE_FOR_TYPE, "options", options, FUNCTION_NAME)
     crs_name = ""
     if shape.system.srid and options & (_SHORT_CRS | _LONG_CRS):
         crs_name = ("urn:ogc:def:crs:EPSG::" if options & _LONG_CRS else "EPSG:") + str(shape.system.srid)
@@ -113,7 +113,7 @@ def as_geojson(shape: Shape, decimals: int = _MAX_INT, options: int = 0) -> str:
 @spatial("st_geomfromgeojson", args=(STRING, INT, INT))
 def from_geojson(text: str, option: int = _REJECT_DIMENSIONS, srid: int | None = None) -> Shape | None:
     if not 1 <= option <= 4:
-        raise SpatialError(1411, "option", option, FUNCTION_NAME)
+        raise SpatialError(ER.WRONG_VALUE_FOR_TYPE, "option", option, FUNCTION_NAME)
     document = parse_argument(text, 1, "st_geomfromgeojson")
     geometry = None if document is None else read_geojson(document, drops_dimensions=option != _REJECT_DIMENSIONS)
     if geometry is None:
@@ -137,9 +137,9 @@ def geohash(*values: Value) -> str:
     if len(position) == 1:
         shape = decode_shape(position[0])
         if shape.geometry.kind is not Kind.POINT:
-            raise SpatialError(3064, "point", FUNCTION_NAME)
+            raise SpatialError(ER.INCORRECT_TYPE, "point", FUNCTION_NAME)
         if shape.system.srid not in (0, WGS84_SRID):
-            raise SpatialError(3682, FUNCTION_NAME)
+            raise SpatialError(ER.ONLY_IMPLEMENTED_FOR_SRID_0_AND_4326, FUNCTION_NAME)
         position = shape.geometry.parts[0]
     longitude, latitude = map(float, position)
     for name, is_in_range in (
@@ -148,14 +148,14 @@ def geohash(*values: Value) -> str:
         ("max geohash length", 0 < max_chars <= _MAX_GEOHASH_CHARS),
     ):
         if not is_in_range:
-            raise SpatialError(1690, name, FUNCTION_NAME)
+            raise SpatialError(ER.DATA_OUT_OF_RANGE, name, FUNCTION_NAME)
     return encode_geohash((longitude, latitude), max_chars)
 
 
 def _decode_geohash(text: str, function_name: str) -> Position:
     position = try_decode_geohash(text)
     if position is None:
-        raise mysql_error(1411, "geohash", text[:128], function_name)
+        raise mysql_error(ER.WRONG_VALUE_FOR_TYPE, "geohash", text[:128], function_name)
     return position
 
 

@@ -8,7 +8,7 @@ import re
 import duckdb
 
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure
-from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.lower.duckdb.expression import text_literal
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
@@ -29,11 +29,11 @@ def error_expression(error: MySQLError) -> str:
 
 def map_duckdb_error(error: duckdb.Error) -> MySQLError:
     if (failure := find_file_failure(error)) is not None:
-        return mysql_error(1030, errno.EIO, failure[:200])
+        return mysql_error(ER.GET_ERRNO, errno.EIO, failure[:200])
     text = str(error)
     explicit = _EXPLICIT_ERROR.search(text)
     if explicit is not None:
-        values = (explicit[2], "expression") if explicit[1] == "1690" else (explicit[2],)
+        values = (explicit[2], "expression") if int(explicit[1]) == ER.DATA_OUT_OF_RANGE else (explicit[2],)
         return mysql_error(int(explicit[1]), *values[: ERRORS[int(explicit[1])][1].count("%")])
     raised = _RAISED.search(text)
     if raised is not None and int(raised[1]) in ERRORS:
@@ -41,21 +41,21 @@ def map_duckdb_error(error: duckdb.Error) -> MySQLError:
         return MySQLError(number, ERRORS[number][0], raised[2].strip())
     argument = _ARGUMENT.search(text)
     if argument is not None:
-        return mysql_error(1210, argument[1])
+        return mysql_error(ER.WRONG_ARGUMENTS, argument[1])
     if "bit strings of different sizes" in text:
-        return mysql_error(3513)
+        return mysql_error(ER.INVALID_BITWISE_OPERANDS_SIZE)
     if "More than one row returned by a subquery" in text:
-        return mysql_error(1242)
+        return mysql_error(ER.SUBQUERY_NO_1_ROW)
     if "must appear in the GROUP BY clause" in text:
-        return mysql_error(1140, 1, "")
+        return mysql_error(ER.MIX_OF_GROUP_FUNC_AND_FIELDS, 1, "")
     if "Max expression depth limit" in text or "the UDF: RecursionError" in text:
         return stack_overrun_error()
     if isinstance(error, duckdb.OutOfMemoryException) or "the UDF: MemoryError" in text:
-        return mysql_error(1041)
+        return mysql_error(ER.OUT_OF_RESOURCES)
     if isinstance(error, duckdb.OutOfRangeException | duckdb.ConversionException) and _OVERFLOW.search(text):
         is_decimal = "DECIMAL" in text or "HUGEINT addition" in text  # the latter is that of a sum
         kind = "DECIMAL" if is_decimal else "BIGINT UNSIGNED" if "UINT64" in text else "BIGINT"
         if "DOUBLE" in text and "DECIMAL" not in text and "INT" not in text:
             kind = "DOUBLE"
-        return mysql_error(1690, kind, "expression")
-    return mysql_error(1815, " ".join(text.split())[:200])
+        return mysql_error(ER.DATA_OUT_OF_RANGE, kind, "expression")
+    return mysql_error(ER.INTERNAL_ERROR, " ".join(text.split())[:200])

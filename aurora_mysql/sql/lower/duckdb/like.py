@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.bound_tree.operators import BoundLike
 from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, search_operand
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_string, evaluate_once, text_literal
@@ -16,7 +17,8 @@ from aurora_mysql.sql.type_rules.comparisons import adopt_character_set, has_pla
 def _lower_like(lowering: Lowering, node: BoundLike) -> str:
     e, pattern, *escapes = lowering.lower_args(node)
     e, pattern = adopt_character_set(search_operand(e), pattern)
-    checked = "CASE WHEN length({0}) > 1 THEN error('AURORA:1210:ESCAPE') ELSE COALESCE({0}, chr(92)) END"
+    error = f"error('AURORA:{ER.WRONG_ARGUMENTS}:ESCAPE')"
+    checked = f"CASE WHEN length({{0}}) > 1 THEN {error} ELSE COALESCE({{0}}, chr(92)) END"
     escape = evaluate_once(as_string(escapes[0]), checked.format) if node.escape is None else text_literal(node.escape)
     if is_binary_operation([e, pattern]):
         sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {escape})"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.analysis import has_subquery
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
@@ -37,7 +38,7 @@ def _lower_scalar(lowering: Lowering, node: BoundSubquery) -> TypedSql:
     if node.is_conditional and _may_have_several_rows(node.query.row_form):
         # DuckDB runs a subquery for every row, so only the use of its value may fail.
         found = f"(SELECT {{n: count(*), v: first(c1)}} FROM {rows})"
-        checked = "CASE WHEN found_['n'] > 1 THEN error('AURORA:1242:') ELSE found_['v'] END"
+        checked = f"CASE WHEN found_['n'] > 1 THEN error('AURORA:{ER.SUBQUERY_NO_1_ROW}:') ELSE found_['v'] END"
         return TypedSql(f"list_transform([{found}], lambda found_: {checked})[1]", t)
     return TypedSql(f"({query.sql})", t, collated=query.columns[0].collated)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from decimal import Decimal
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge
 from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS
@@ -29,7 +29,9 @@ _DAY_US = 86_400_000_000
 def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
     name, block = node.operation, lowering.names.blocks[node.block]
     if not lowering.names.is_innermost(node.block):
-        raise mysql_error(3594, name)  # DuckDB would compute the window over the rows of the subquery.
+        raise mysql_error(
+            ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name
+        )  # DuckDB would compute the window over the rows of the subquery.
     identity, builder = block.list_row_identity(), lowering.builder
     with builder.numbering_rows(block.row_number if block.group is None else identity):
         items = list(map(lowering.lower, node.args[: node.width]))

@@ -13,7 +13,7 @@ from aurora_mysql.engine.rowstore.lookup import TableView
 from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
@@ -140,7 +140,7 @@ class Attempt:
         finally:
             tx.engine.admission.leave(slot)
         if ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         return self._interpret(outcome)
 
     def _step_native(self, *, is_on_worker: bool) -> _Outcome:

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.collations.keys import is_binary_collation, pads_space
 from aurora_mysql.core.programs import instructions, opcodes
 from aurora_mysql.core.programs.operands import BufferId, Label, Register, Test
 from aurora_mysql.core.programs.searches import Index
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.operators import DuckDBCall
 from aurora_mysql.sql.bound_tree.query_tree import Select
@@ -39,7 +39,7 @@ _ORDERED = ("<", "<=", ">", ">=")
 
 
 def _refuse_rows(_: Run) -> None:
-    raise mysql_error(1242)
+    raise mysql_error(ER.SUBQUERY_NO_1_ROW)
 
 
 def _read_fixed_time(digits: int, run: Run) -> dt.datetime:

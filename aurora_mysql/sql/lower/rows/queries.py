@@ -8,7 +8,7 @@ from datetime import tzinfo
 
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs.operands import BufferId, Register
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.operators import DuckDBCall
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Recursion, Select, SetOperation
@@ -95,7 +95,7 @@ def _emit_recursion(compiler: ExpressionCompiler, query: Recursion, consume: Con
     depth, max_depth = code.make_variable(0), query.max_depth
 
     def refuse_depth(_: Run) -> None:
-        raise mysql_error(3636, max_depth + 1)
+        raise mysql_error(ER.CTE_MAX_RECURSION_DEPTH, max_depth + 1)
 
     def add(compile_row: _Row) -> None:
         row = compile_row()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.columns import (
     parse_charset_name,
     parse_column,
@@ -200,7 +200,11 @@ def parse_algorithm_or_lock(cur: TokenCursor, spec: AlterSpec) -> None:
         return
     name = cur.expect_ident()
     if name.upper() not in _ALGORITHM_AND_LOCK_VALUES[word]:
-        raise mysql_error(1801, name) if word == "LOCK" else mysql_error(1800, name)
+        raise (
+            mysql_error(ER.UNKNOWN_ALTER_LOCK, name)
+            if word == "LOCK"
+            else mysql_error(ER.UNKNOWN_ALTER_ALGORITHM, name)
+        )
     spec.modifiers[word] = name.upper()
     spec.blocks_writes |= name.upper() in ("SHARED", "EXCLUSIVE")
     if name.upper() in ("INSTANT", "INPLACE", "NOCOPY", "NONE"):

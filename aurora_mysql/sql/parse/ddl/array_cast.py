@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 _MAX_STRING_LENGTH = 512
@@ -40,7 +40,7 @@ def try_parse_array_cast(text: str) -> tuple[str, ColumnType] | None:
 def _parse_type(text: str) -> ColumnType:
     match = _TYPE.fullmatch(text)
     if match is None:
-        raise mysql_error(1064, text, 1)
+        raise mysql_error(ER.PARSE_ERROR, text, 1)
     if match[4]:
         raise unsupported("specifying charset for multi-valued index")
     name, (first, second) = match[1], (None if size is None else int(size) for size in match.group(2, 3))
@@ -51,13 +51,13 @@ def _parse_type(text: str) -> ColumnType:
     if name == "decimal":
         precision, scale = first or 10, second or 0
         if precision > 65:
-            raise mysql_error(1426, precision, "", 65)
+            raise mysql_error(ER.TOO_BIG_PRECISION, precision, "", 65)
         if scale > min(precision, 30):
-            raise mysql_error(1425, scale, "", 30) if scale > 30 else mysql_error(1427, "")
+            raise mysql_error(ER.TOO_BIG_SCALE, scale, "", 30) if scale > 30 else mysql_error(ER.M_BIGGER_THAN_D, "")
         return ColumnType("json", precision, scale, values=(name,))
     if name in ("datetime", "time"):
         if (first or 0) > 6:
-            raise mysql_error(1426, first, "CAST", 6)
+            raise mysql_error(ER.TOO_BIG_PRECISION, first, "CAST", 6)
         return ColumnType("json", scale=first or None, values=(name,))
     if name not in ("signed", "unsigned", "date"):
         raise unsupported(f"CAST-ing data to array of {name.upper()}")

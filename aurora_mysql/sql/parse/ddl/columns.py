@@ -9,7 +9,7 @@ from typing import TypeVar
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES, GEOMETRY_TYPES
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.spatial.reference_systems import MAX_SRID, get_system
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec
 from aurora_mysql.sql.parse.grammar.statements import check_expression, parse_enclosed_expression
@@ -103,7 +103,7 @@ def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
     if base in ("enum", "set"):
         values = parse_enclosed_list(cur, lambda: _parse_member(cur).rstrip(" "))
         if base == "set" and len(values) > 64:
-            raise mysql_error(1097, name)
+            raise mysql_error(ER.TOO_BIG_SET, name)
         return ColumnSpec(name, ColumnType(base, values=tuple(values)), charset)
     length, scale = None, None
     if cur.accept_op("("):
@@ -139,7 +139,7 @@ def _build_type(
 ) -> ColumnType:
     if base in _INTEGERS:
         if length is not None and length > 255:
-            raise mysql_error(1439, name, 255)
+            raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 255)
         # MySQL 8.0 keeps the width of TINYINT(1) and of ZEROFILL columns only.
         widths = {"tinyint": 3, "smallint": 5, "mediumint": 8, "int": 10, "bigint": 20}
         display_width = (length if length is not None else widths[base]) if zerofill else None
@@ -149,37 +149,37 @@ def _build_type(
     if base == "decimal":
         precision, digits = length or 10, scale or 0
         if digits > 30:
-            raise mysql_error(1425, digits, name, 30)
+            raise mysql_error(ER.TOO_BIG_SCALE, digits, name, 30)
         if precision > 65:
-            raise mysql_error(1426, precision, name, 65)
+            raise mysql_error(ER.TOO_BIG_PRECISION, precision, name, 65)
         if digits > precision:
-            raise mysql_error(1427, name)
+            raise mysql_error(ER.M_BIGGER_THAN_D, name)
         return ColumnType(base, precision, digits, unsigned=unsigned, zerofill=zerofill)
     if base in ("float", "double"):
         if base == "float" and length is not None and scale is None:
             if length > 53:
-                raise mysql_error(1063, name)
+                raise mysql_error(ER.WRONG_FIELD_SPEC, name)
             return ColumnType("double" if length > 24 else "float", unsigned=unsigned, zerofill=zerofill)
         if length is not None and scale is not None and scale > length:
-            raise mysql_error(1427, name)
+            raise mysql_error(ER.M_BIGGER_THAN_D, name)
         return ColumnType(base, length, scale, unsigned=unsigned, zerofill=zerofill)
     if base == "bit":
         width = length if length is not None else 1
         if not width:
-            raise mysql_error(3013, name)
+            raise mysql_error(ER.INVALID_FIELD_SIZE, name)
         if width > 64:
-            raise mysql_error(1439, name, 64)
+            raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 64)
         return ColumnType("bit", width)
     if base in _TEMPORAL:
         if length is not None and length > 6:
-            raise mysql_error(1426, length, name, 6)
+            raise mysql_error(ER.TOO_BIG_PRECISION, length, name, 6)
         return ColumnType(base, scale=length or None)
     if base in ("char", "binary", "varchar", "varbinary") and (length or 0) > 4294967295:
-        raise mysql_error(1439, name, 4294967295)
+        raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 4294967295)
     if base in ("char", "binary"):
         size = 1 if length is None else length
         if size > 255:
-            raise mysql_error(1074, name, 255)
+            raise mysql_error(ER.TOO_BIG_FIELDLENGTH, name, 255)
         return ColumnType(base, size)
     if base in ("text", "blob") and length is not None:
         limits = (255, 65535, 16777215, 4294967295)
@@ -187,7 +187,7 @@ def _build_type(
         for prefix, limit in zip(_SIZE_PREFIXES, limits, strict=True):
             if length * step <= limit or (prefix == "long" and length <= limit):
                 return ColumnType(prefix + base)
-        raise mysql_error(1439, name, 4294967295)
+        raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 4294967295)
     return ColumnType(base, length if base in ("varchar", "varbinary") else None)
 
 
@@ -219,8 +219,8 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
             _parse_default(cur, spec)
         elif cur.accept_word("ON", "UPDATE"):
             if spec.generated is not None:
-                raise mysql_error(1221, "ON UPDATE", "generated column")
-            spec.on_update = _parse_current_timestamp(cur, spec, 1294)
+                raise mysql_error(ER.WRONG_USAGE, "ON UPDATE", "generated column")
+            spec.on_update = _parse_current_timestamp(cur, spec, ER.INVALID_ON_UPDATE)
         elif cur.accept_word("AUTO_INCREMENT"):
             spec.auto_increment = True
         elif cur.accept_word("SERIAL", "DEFAULT", "VALUE"):
@@ -258,9 +258,9 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
 def _parse_srid(cur: TokenCursor, spec: ColumnSpec) -> int:
     srid = cur.expect_integer()
     if spec.type.name not in GEOMETRY_TYPES:
-        raise mysql_error(1221, "SRID", "non-geometry column")
+        raise mysql_error(ER.WRONG_USAGE, "SRID", "non-geometry column")
     if srid > MAX_SRID:
-        raise mysql_error(1690, "SRID", "SRID")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "SRID", "SRID")
     return get_system(srid).srid
 
 
@@ -292,7 +292,7 @@ def parse_reference_action(cur: TokenCursor) -> str:
 
 def _parse_default(cur: TokenCursor, spec: ColumnSpec) -> None:
     if cur.peek_any(*_NOW):
-        spec.default, spec.default_kind = _parse_current_timestamp(cur, spec, 1067), "now"
+        spec.default, spec.default_kind = _parse_current_timestamp(cur, spec, ER.INVALID_DEFAULT), "now"
     elif call := _parse_default_call(cur):
         spec.default, spec.default_kind = call, "expression"
     else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, split_values
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.columns import parse_enclosed_list
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize
 from aurora_mysql.sql.parse.grammar.statements import check_expression, parse_enclosed_expression
@@ -52,9 +52,9 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
         sub_count = max([1, *(len(partition.subpartitions) for partition in partitions)])
     check_values_clause(method, values)
     if not partitions and method.split()[0] in ("RANGE", "LIST"):
-        raise mysql_error(1492, method.split()[0])
+        raise mysql_error(ER.PARTITIONS_MUST_BE_DEFINED_ERROR, method.split()[0])
     if partitions and count and count != len(partitions):
-        raise mysql_error(1484)
+        raise mysql_error(ER.PARTITION_WRONG_NO_PART_ERROR)
     numbered = tuple(Partition(f"p{n}") for n in range(count or 1))
     return Partitioning(
         method, expression, partitions or numbered, bool(partitions), sub_method, sub_expression, sub_count
@@ -81,7 +81,7 @@ def _parse_values(cur: TokenCursor) -> str:
     source = cur.skip_parentheses()
     constants = " ".join("0" if token.upper == MAXVALUE else token.text for token in cur.tokens[start : cur.position])
     check_expression(constants)
-    canonicalize(constants, {}, lambda name: mysql_error(1054, name, "partition function"))
+    canonicalize(constants, {}, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, "partition function"))
     return source
 
 
@@ -89,7 +89,7 @@ def check_values_clause(method: str, values: str) -> None:
     """Raise 1480 if the VALUES form `values` (LESS THAN, IN or '') does not fit the partitioning method."""
     required = "RANGE" if values == "LESS THAN" else "LIST"
     if values and required not in method:
-        raise mysql_error(1480, required, values)
+        raise mysql_error(ER.PARTITION_WRONG_VALUES_ERROR, required, values)
 
 
 def _parse_definitions(cur: TokenCursor, sub_count: int = 0) -> tuple[tuple[Partition, ...], str]:
@@ -106,11 +106,15 @@ def _parse_definitions(cur: TokenCursor, sub_count: int = 0) -> tuple[tuple[Part
         named = len(partition.subpartitions)
         if named != len(partitions[0].subpartitions) or (named and sub_count and named != sub_count):
             # MySQL's parser reports the text of 1485 as a syntax error.
-            raise MySQLError(1064, "42000", f"{mysql_error(1485).message} in partition '{partition.name}'")
+            raise MySQLError(ER.PARSE_ERROR, "42000", f"{mysql_error(1485).message} in partition '{partition.name}'")
         kinds.add(kind)
     cur.expect_op(")")
     if len(kinds) > 1:
-        raise mysql_error(1479, "RANGE", "LESS THAN") if "LESS THAN" in kinds else mysql_error(1479, "LIST", "IN")
+        raise (
+            mysql_error(ER.PARTITION_REQUIRES_VALUES_ERROR, "RANGE", "LESS THAN")
+            if "LESS THAN" in kinds
+            else mysql_error(ER.PARTITION_REQUIRES_VALUES_ERROR, "LIST", "IN")
+        )
     return tuple(partitions), kinds.pop()
 
 

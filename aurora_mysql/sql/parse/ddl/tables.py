@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.columns import (
     parse_charset_name,
     parse_check,
@@ -72,7 +72,7 @@ def _parse_definition(cur: TokenCursor, spec: TableSpec) -> None:
             spec.checks += column.checks  # all checks are numbered in the order of the text
             spec.columns.append(replace(column, checks=[]))
             if len(spec.columns) > _MAX_COLUMNS:
-                raise mysql_error(1117)
+                raise mysql_error(ER.TOO_MANY_FIELDS)
 
 
 def parse_key_or_constraint(cur: TokenCursor) -> KeySpec | ForeignKeySpec | CheckSpec | None:
@@ -122,7 +122,7 @@ def parse_key_parts(cur: TokenCursor, kind: str, name: str, using: str) -> KeySp
         elif kind == "FULLTEXT" and cur.accept_word("WITH", "PARSER"):
             parser = cur.expect_ident()
             if parser.lower() != "ngram":
-                raise mysql_error(1128, parser)
+                raise mysql_error(ER.FUNCTION_NOT_DEFINED, parser)
             key.parser = "ngram"
         elif (word := cur.accept_any("ENGINE_ATTRIBUTE", "SECONDARY_ENGINE_ATTRIBUTE")) is not None:
             raise unsupported(word)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.portability.window import FormWarning, Rule, TokenWindow
 
 _INTEGERS = ("TINYINT", "SMALLINT", "MEDIUMINT", "INT", "INTEGER", "BIGINT")
@@ -13,7 +14,11 @@ _TEXTS = ("CHAR", "TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT")
 def _deprecated(form: str, replacement: str = "") -> FormWarning:
     """Return the warning. MySQL has one number for forms with a replacement and another for those without."""
     message = f"{form} is deprecated in MySQL 8.0."
-    return (1287, f"{message} Use {replacement} instead.") if replacement else (1681, message)
+    return (
+        (ER.WARN_DEPRECATED_SYNTAX, f"{message} Use {replacement} instead.")
+        if replacement
+        else (ER.WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT, message)
+    )
 
 
 def _always(warning: FormWarning) -> Rule:

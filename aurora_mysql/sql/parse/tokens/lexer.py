@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS, MAX_WIDE_DIGITS
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher, string_slices
 from aurora_mysql.util.redaction import quote_without_source_password
@@ -104,7 +104,7 @@ class Token:
 def syntax_error(sql: str, position: int) -> MySQLError:
     """Build error 1064 for `position` in `sql`, quoting the remaining text and the line number as MySQL does."""
     line = sql.count("\n", 0, position) + 1
-    return mysql_error(1064, quote_without_source_password(sql, position, NEAR_CHARACTERS), line)
+    return mysql_error(ER.PARSE_ERROR, quote_without_source_password(sql, position, NEAR_CHARACTERS), line)
 
 
 def tokenize(sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = True) -> list[Token]:
@@ -193,7 +193,7 @@ def parse_double(text: str) -> float:
     """Parse a literal with an exponent. Raises 1367 on overflow."""
     value = float(text)
     if math.isinf(value):
-        raise mysql_error(1367, "double", text)
+        raise mysql_error(ER.ILLEGAL_VALUE_FOR_TYPE, "double", text)
     return value
 
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 from collections import deque
 
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.tokens.lenient_tokens import SLICE_CHARS, scan_tokens
 from aurora_mysql.util.redaction import SECRET, SECRET_PROCEDURES
 
-_SYNTAX_ERROR = 1064
 #: Slices of a long text overlap by this much, so that a phrase at a boundary is found.
 _OVERLAP_CHARS = 1024
 _GAP = r"(?:\s|\\[nrt]|/\*!\d*|\*/|/\*.{0,200}?\*/){1,200}+"
@@ -85,8 +85,8 @@ def _mask(text: str, last_candidate: int, errno: int, backslash_escapes: bool, a
                 copied = end
             continue
         token = text[start : min(end, start + 80)].upper()
-        pattern = _SECRET_IN_COMMENT if errno == _SYNTAX_ERROR else _SQL_IN_STRING
-        if kind == "name" and errno == _SYNTAX_ERROR:
+        pattern = _SECRET_IN_COMMENT if errno == ER.PARSE_ERROR else _SQL_IN_STRING
+        if kind == "name" and errno == ER.PARSE_ERROR:
             kind = "string"  # the client may have used the wrong quotes
         has_sql = kind == "string" and _contains(pattern, text, start, end)
         for secret_start, secret_end in left.find_secrets(kind, token, (start, end)):
@@ -96,7 +96,7 @@ def _mask(text: str, last_candidate: int, errno: int, backslash_escapes: bool, a
         if statement.is_secret(kind, token, has_sql):
             parts += (text[copied:start], SECRET)
             copied = end
-            if errno == _SYNTAX_ERROR or (errno and statement.is_account):
+            if errno == ER.PARSE_ERROR or (errno and statement.is_account):
                 return "".join(parts)
         elif token == ";":
             statement = _Statement(errno)
@@ -170,7 +170,9 @@ class _Statement:
         if is_set_password or is_identified or (previous, token) in _ACCOUNT_STARTS:
             self.is_account = True
             return False
-        if self._errno == _SYNTAX_ERROR and (previous == "IDENTIFIED" or (previous == "BY" and self._first == "GRANT")):
+        if self._errno == ER.PARSE_ERROR and (
+            previous == "IDENTIFIED" or (previous == "BY" and self._first == "GRANT")
+        ):
             return True
         if self.expects_value and (token in _OPERATOR_SYMBOLS or token in _OPERATOR_WORDS or token == "("):
             self._value_depth = self._value_depth or 0
@@ -178,7 +180,7 @@ class _Statement:
         is_value = self.expects_value or self._value_depth is not None
         if self._errno and self._first == "CALL" and self.masks_strings:
             return token not in "(,);"  # the call may have failed because the password lacks its quotes
-        is_unquoted_value = self._errno == _SYNTAX_ERROR and previous == "="
+        is_unquoted_value = self._errno == ER.PARSE_ERROR and previous == "="
         is_secret = (is_value and (is_literal or is_unquoted_value)) or (self.masks_strings and is_literal)
         self.expects_value = _NAMES_SECRET.search(token) is not None
         self.masks_strings = self.masks_strings or _SECRET_PROCEDURE.match(token) is not None

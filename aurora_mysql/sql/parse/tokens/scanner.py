@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from typing import Any
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 #: Longer text is scanned in slices of this size. A slice takes about 10 ms.
 SLICE_CHARS = 1 << 18
@@ -104,7 +104,11 @@ def make_matcher(sql: str, *, backslash: bool = True, ansi_quotes: bool = False)
         short = match(sql, offset, offset + 2 * _MAX_WORD_LENGTH)
         if short is not None and short.end() - offset > _MAX_WORD_LENGTH:
             prefix = sql[offset : offset + 100]
-            raise mysql_error(1367, "double", prefix) if short.lastgroup == "number" else mysql_error(1059, prefix)
+            raise (
+                mysql_error(ER.ILLEGAL_VALUE_FOR_TYPE, "double", prefix)
+                if short.lastgroup == "number"
+                else mysql_error(ER.TOO_LONG_IDENT, prefix)
+            )
         return short
 
     return match_token

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Flag, auto
 from functools import lru_cache
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 
 class SqlMode(Flag):
@@ -57,7 +57,7 @@ _UNUSED_BIT = 4
 def decode_sql_mode(number: int) -> SqlMode:
     """Return the modes of a numeric value. Raises 1231 for an unknown bit."""
     if number & ~sum(1 << bit for bit in (*_BITS, _UNUSED_BIT)):
-        raise mysql_error(1231, "sql_mode", number)
+        raise mysql_error(ER.WRONG_VALUE_FOR_VAR, "sql_mode", number)
     names = zip(SqlMode.__members__, _BITS, strict=True)
     return parse_sql_mode(",".join(name for name, bit in names if number >> bit & 1))
 
@@ -72,7 +72,7 @@ def parse_sql_mode(text: str) -> SqlMode:
     mode = SqlMode(0)
     for word in filter(None, (part.strip().upper() for part in text.split(","))):
         if word not in SqlMode.__members__:
-            raise mysql_error(1231, "sql_mode", word)
+            raise mysql_error(ER.WRONG_VALUE_FOR_VAR, "sql_mode", word)
         for name in (word, *_COMBINATIONS.get(word, ())):
             mode |= SqlMode[name]
     return mode

@@ -15,7 +15,7 @@ from decimal import Decimal
 
 from aurora_mysql.core._native import TextRows
 from aurora_mysql.core.types import LongStatement
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
@@ -48,7 +48,9 @@ _MAX_HINT_COMMENTS = 16
 
 
 def too_many_tokens() -> MySQLError:
-    return mysql_error(3170, MAX_TOKENS * _BYTES_PER_TOKEN, "parser_max_mem_size", "Parser bailed out for this query.")
+    return mysql_error(
+        ER.CAPACITY_EXCEEDED, MAX_TOKENS * _BYTES_PER_TOKEN, "parser_max_mem_size", "Parser bailed out for this query."
+    )
 
 
 class HintedKeyword(str):
@@ -179,7 +181,7 @@ def split(
             continue
         token_end = offset
         if has_invalid and kind != "string" and has_invalid_bytes(text):
-            raise mysql_error(1300, "utf8mb4", _format_invalid_bytes(text))
+            raise mysql_error(ER.INVALID_CHARACTER_STRING, "utf8mb4", _format_invalid_bytes(text))
         tokens = current.tokens
         if starts is not None and not statements:
             starts[len(tokens) :] = [start]

@@ -8,7 +8,7 @@ from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, UNBOUNDED, with_controls
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _CONNECTION_LIMITS = ("MAX_CONNECTIONS_PER_HOUR", "MAX_USER_CONNECTIONS")
@@ -83,7 +83,7 @@ def _parse_expiry(cur: TokenCursor, options: AccountOptions) -> None:
         days = cur.expect_integer()
         cur.expect_word("DAY")
         if not 0 < days <= _MAX_LIFETIME_DAYS:
-            raise mysql_error(1525, "DAY", days)
+            raise mysql_error(ER.WRONG_VALUE, "DAY", days)
         options.controls["lifetime_days"] = days
     else:
         options.fields["password_expired"] = True
@@ -93,7 +93,7 @@ def _parse_lockout_value(cur: TokenCursor, option: str) -> int:
     """Parse a number. DEFAULT and ``0 DAY`` are not MySQL's syntax, but earlier releases accepted them."""
     value = 0 if cur.accept_word("DEFAULT") else cur.expect_integer()
     if value > _MAX_LOCKOUT_VALUE:
-        raise mysql_error(1525, option, value)
+        raise mysql_error(ER.WRONG_VALUE, option, value)
     if not value:
         cur.accept_word("DAY")
     return value

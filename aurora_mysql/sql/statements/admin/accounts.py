@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection
 
 from aurora_mysql.catalog.accounts import Grant, User
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -61,7 +61,7 @@ def remove_roles(user: User, removed: Collection[Account]) -> User:
 def skip_accounts(ctx: SessionContext, operation: str, names: list[Account], errno: int, *, lenient: bool) -> None:
     """Raise 1396 for the accounts that `operation` cannot act on. With IF [NOT] EXISTS, add note `errno` for each."""
     if names and not lenient:
-        raise mysql_error(1396, operation, accounts_text(names))
+        raise mysql_error(ER.CANNOT_USER, operation, accounts_text(names))
     for name in names:
         ctx.warn("Note", errno, mysql_error(errno, *name).message)
 

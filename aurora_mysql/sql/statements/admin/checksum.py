@@ -6,7 +6,7 @@ Equal tables have equal checksums. The values differ from MySQL's, which depend 
 from __future__ import annotations
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
@@ -26,7 +26,7 @@ def plan_checksum(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     for database, table in names:
         if not (database or plan_ctx.database):
-            raise mysql_error(1046)
+            raise mysql_error(ER.NO_DB_ERROR)
         plan_ctx.require_on_table("SELECT", database or plan_ctx.database, table)
     number = ColumnType("bigint", unsigned=True)
     columns = [from_type("Table", ColumnType("varchar", 512)), from_type("Checksum", number)]
@@ -38,7 +38,7 @@ def plan_checksum(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             schema = database or plan_ctx.database
             table = catalog.table(schema, name)
             if table is None:
-                ctx.warn("Error", 1146, mysql_error(1146, schema, name).message)
+                ctx.warn("Error", ER.NO_SUCH_TABLE, mysql_error(ER.NO_SUCH_TABLE, schema, name).message)
             value = None if table is None or quick else await _checksum(plan_ctx, catalog, table, ctx)
             rows.append((f"{schema}.{name}", value))
         return ResultSet(columns, rows)

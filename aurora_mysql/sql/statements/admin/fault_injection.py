@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -41,7 +41,7 @@ def plan_alter_system(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     percent = cur.expect_integer()
     cur.expect_word("PERCENT")
     if not 0 <= percent <= 100:
-        raise mysql_error(1210, "SIMULATE")
+        raise mysql_error(ER.WRONG_ARGUMENTS, "SIMULATE")
     if cur.accept_word("READ"):
         return _plan_reader_failure(cur, percent, plan_ctx)
     cur.expect_word("DISK")
@@ -53,7 +53,7 @@ def plan_alter_system(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         delay_ms = (min_ms, cur.expect_integer())
         cur.expect_word("MILLISECONDS")
         if delay_ms[1] < delay_ms[0]:
-            raise mysql_error(1210, "SIMULATE")
+            raise mysql_error(ER.WRONG_ARGUMENTS, "SIMULATE")
     else:
         cur.expect_word("FAILURE")
     disk = node = None

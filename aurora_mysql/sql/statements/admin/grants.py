@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level, routine_level
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import (
     SYSTEM_USER,
     PrivilegeList,
@@ -78,17 +78,17 @@ def _parse_level(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str]:
     following = cur.peek(1)
     database = plan_ctx.database
     if following is not None and following.text == ".":
-        database = "" if cur.accept_op("*") else _parse_name(cur, 1102)
+        database = "" if cur.accept_op("*") else _parse_name(cur, ER.WRONG_DB_NAME)
         cur.expect_op(".")
         if not database and not cur.peek_op("*"):
             raise cur.syntax_error()
     elif not database:
-        raise mysql_error(1046)
-    name = "" if cur.accept_op("*") else _parse_name(cur, 1103)
+        raise mysql_error(ER.NO_DB_ERROR)
+    name = "" if cur.accept_op("*") else _parse_name(cur, ER.WRONG_TABLE_NAME)
     if kind is None or kind == "TABLE":
         return database, name
     if not name:
-        raise mysql_error(1144)
+        raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
     return database, routine_level(kind, name)
 
 
@@ -100,11 +100,15 @@ def _find_misplaced_dynamic(requested: PrivilegeList, database: str) -> list[str
 def _check_level(plan_ctx: PlanContext, requested: PrivilegeList, database: str, table: str) -> None:
     """Check that the static privileges exist at the level."""
     if database.lower() == "information_schema":
-        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
     if requested.columns and (not table or parse_routine_level(table) is not None):
-        raise mysql_error(1144)
+        raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
     if requested.names.intersection(STATIC_PRIVILEGES) - privileges_at_level(database, table):
-        raise mysql_error(1144) if table else mysql_error(1221, "DB GRANT", "GLOBAL PRIVILEGES")
+        raise (
+            mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
+            if table
+            else mysql_error(ER.WRONG_USAGE, "DB GRANT", "GLOBAL PRIVILEGES")
+        )
 
 
 def _check_objects_exist(
@@ -115,20 +119,20 @@ def _check_objects_exist(
     if routine is not None:
         is_built_in = database == "mysql" and find_rds_procedure(database, *routine) is not None
         if not is_built_in and catalog.routine(database, *routine) is None:
-            raise mysql_error(1305, routine[0], f"{database}.{routine[1]}")
+            raise mysql_error(ER.SP_DOES_NOT_EXIST, routine[0], f"{database}.{routine[1]}")
         return
     base_table = catalog.tables.get((database, table))
     view = catalog.views.get((database, table))
     if base_table is None and view is None:
         if requested.names.isdisjoint(("CREATE", ALL)) and system.find(database, table) is None:
-            raise mysql_error(1146, database, table)
+            raise mysql_error(ER.NO_SUCH_TABLE, database, table)
         return
     known = {c.name.lower() for c in base_table.user_columns} if base_table is not None else set()
     if view is not None:
         known = {name.lower() for name in view.columns}
     for _, column in sorted(requested.columns):
         if column.lower() not in known:
-            raise mysql_error(1054, column, table)
+            raise mysql_error(ER.BAD_FIELD_ERROR, column, table)
 
 
 def plan_grant(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -147,12 +151,12 @@ def plan_grant(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     grantor = _parse_grantor(cur, plan_ctx) if cur.accept_word("AS") else None
     cur.expect_end()
     if grantor is not None and database:
-        raise mysql_error(3835)
+        raise mysql_error(ER.UNSUPPORTED_USE_OF_GRANT_AS)
     _check_level(plan_ctx, requested, database, table)
     if misplaced := _find_misplaced_dynamic(requested, database):
-        raise mysql_error(3619, misplaced[0])
+        raise mysql_error(ER.ILLEGAL_PRIVILEGE_LEVEL, misplaced[0])
     if requested.names - GLOBAL_PRIVILEGES - {ALL}:
-        raise mysql_error(1149)
+        raise mysql_error(ER.SYNTAX_ERROR)
     added = dataclasses.replace(requested, option=option)
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
@@ -167,7 +171,7 @@ def plan_grant(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         grants: dict[tuple[str, str, str, str], Grant | None] = {}
         for user, host in accounts:
             if (user, host) not in catalog.users:
-                raise mysql_error(1410)
+                raise mysql_error(ER.CANT_CREATE_USER_WITH_GRANT)
             grant = merge_grant(catalog, (user, host), (database, table), added)
             if grant is not None:
                 grants[user, host, database, table] = grant
@@ -187,12 +191,12 @@ def _parse_grantor(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[Account, ro
 def _check_grantor(catalog: Catalog, account: Account, choice: roles.RoleSelector | None) -> None:
     """Validate an AS clause. It only passes on the account's partial revokes, and no account has any."""
     if account not in catalog.users:
-        raise mysql_error(3836)
+        raise mysql_error(ER.UKNOWN_AUTH_ID_OR_ACCESS_DENIED_FOR_GRANT_AS)
     try:
         if choice is not None:
             choice(account, granted_roles(catalog, account))
     except MySQLError:
-        raise mysql_error(3836) from None
+        raise mysql_error(ER.UKNOWN_AUTH_ID_OR_ACCESS_DENIED_FOR_GRANT_AS) from None
 
 
 def merge_grant(catalog: Catalog, account: Account, level: tuple[str, str], added: PrivilegeList) -> Grant | None:
@@ -242,7 +246,7 @@ def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
         for name in misplaced:
-            raise_or_warn(ctx, mysql_error(3619, name), lenient=lenient)
+            raise_or_warn(ctx, mysql_error(ER.ILLEGAL_PRIVILEGE_LEVEL, name), lenient=lenient)
         if not everything:
             check_grant_option(catalog, ctx, removed, database, table)
         check_system_accounts(catalog, ctx, accounts)
@@ -251,8 +255,8 @@ def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             held = catalog.grants.get((*account, database, table))
             if account not in catalog.users:
                 if not ignore_unknown:
-                    raise mysql_error(1269) if everything else _no_grant_error(*account, table)
-                ctx.warn("Warning", 3162, mysql_error(3162, *account).message)
+                    raise mysql_error(ER.REVOKE_GRANTS) if everything else _no_grant_error(*account, table)
+                ctx.warn("Warning", ER.USER_DOES_NOT_EXIST, mysql_error(ER.USER_DOES_NOT_EXIST, *account).message)
             elif everything:
                 grants.update({key: None for key in catalog.grants if key[:2] == account})
             else:
@@ -262,7 +266,11 @@ def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 if held is not None:
                     grants[(*account, database, table)] = _subtract_privileges(held, removed)
         for name in unknown:
-            ctx.warn("Warning", 3929, mysql_error(3929, name).message)
+            ctx.warn(
+                "Warning",
+                ER.WARN_DA_PRIVILEGE_NOT_REGISTERED,
+                mysql_error(ER.WARN_DA_PRIVILEGE_NOT_REGISTERED, name).message,
+            )
         return CatalogDelta(grants=grants)
 
     return schema_plan(plan_ctx, delta)
@@ -275,8 +283,12 @@ def _list_columns(pairs: frozenset[tuple[str, str]]) -> set[str]:
 def _no_grant_error(user: str, host: str, table: str) -> MySQLError:
     routine = parse_routine_level(table)
     if routine is not None:
-        return mysql_error(1403, user, host, routine[1])
-    return mysql_error(1147, user, host, table) if table else mysql_error(1141, user, host)
+        return mysql_error(ER.NONEXISTING_PROC_GRANT, user, host, routine[1])
+    return (
+        mysql_error(ER.NONEXISTING_TABLE_GRANT, user, host, table)
+        if table
+        else mysql_error(ER.NONEXISTING_GRANT, user, host)
+    )
 
 
 def _subtract_privileges(held: Grant, requested: PrivilegeList) -> Grant | None:

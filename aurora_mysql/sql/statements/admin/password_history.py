@@ -12,7 +12,7 @@ import secrets
 
 from aurora_mysql.catalog.account_controls import DAY_S
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.sql.context.variables.variable_definitions import MAX_PASSWORD_HISTORY
 
 #: The value is the salt, and then ``time:digest`` for each password, newest first, separated by spaces.
@@ -42,6 +42,6 @@ class ReusePolicy:
         if any(entry.endswith(digest) for entry in recent):
             account = f"'{user.user}@{user.host}'"
             message = f"Cannot use these credentials for {account} because they contradict the password history policy"
-            raise MySQLError(3638, "HY000", message)
+            raise MySQLError(ER.CREDENTIALS_CONTRADICT_TO_HISTORY, "HY000", message)
         history = " ".join((salt, f"{now_s}:{digest}", *recent[: MAX_PASSWORD_HISTORY - 1]))
         return dataclasses.replace(user, attributes={**user.attributes, _ATTRIBUTE: history})

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 from aurora_mysql.catalog.model import CatalogDelta, VariableValue
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import SERVER_MODES
@@ -29,7 +29,7 @@ async def persist_variables(
     """
     engine = services.engine
     if not engine.is_writer:
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     stops_writes = any(
         values.get(name) and not services.variables.global_value(name) for name in ("read_only", "super_read_only")
     )

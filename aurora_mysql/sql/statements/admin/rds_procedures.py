@@ -12,7 +12,7 @@ from functools import partial
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, ColumnType
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.grant_rules import require_any
 from aurora_mysql.sql.context.plan import Plan, PlanContext, Privilege
@@ -42,7 +42,7 @@ def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if (database.lower(), name) == ("mysql", "aurora_backtrack"):
         return _plan_backtrack(cur, plan_ctx)
     if database.lower() != "mysql" or name not in _PLANNERS:
-        raise mysql_error(1305, "PROCEDURE", f"{database}.{spelling}")
+        raise mysql_error(ER.SP_DOES_NOT_EXIST, "PROCEDURE", f"{database}.{spelling}")
     planner, alternative = _PLANNERS[name]
     require_any(plan_ctx, execute_privilege(name), *([(alternative, "", "")] if alternative else []))
     return planner(parse_arguments(name, cur), plan_ctx)
@@ -73,7 +73,7 @@ def parse_arguments(name: str, cur: TokenCursor) -> list[str]:
     cur.expect_end()
     expected = len(routine_program(RDS_PROCEDURES[name]).parameters)
     if len(arguments) != expected:
-        raise mysql_error(1318, "PROCEDURE", f"mysql.{name}", expected, len(arguments))
+        raise mysql_error(ER.SP_WRONG_NO_OF_ARGS, "PROCEDURE", f"mysql.{name}", expected, len(arguments))
     return arguments
 
 
@@ -93,7 +93,7 @@ def _plan_kill(name: str, arguments: list[str], plan_ctx: PlanContext) -> Plan:
         if not may_kill(catalog, ctx, target):
             privileges.check(catalog, ctx, [execute_privilege(name)])
             if target.user is privileges.INTERNAL_USER:
-                raise mysql_error(1095, target.connection_id)
+                raise mysql_error(ER.KILL_DENIED_ERROR, target.connection_id)
         target.interrupt(whole_connection=name == "rds_kill")
 
     return ActionPlan(run)
@@ -107,7 +107,7 @@ def _plan_set_read_only(arguments: list[str], plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> Result:
         mode = await _evaluate_integer("rds_set_read_only", arguments[0], plan_ctx, ctx)
         if mode not in (0, 1):
-            raise MySQLError(1644, "45000", "The mode must be 0 (OFF) or 1 (ON)")
+            raise MySQLError(ER.SIGNAL_EXCEPTION, "45000", "The mode must be 0 (OFF) or 1 (ON)")
         # The executor has already checked this call's privileges, and never sees those that SET requires.
         plan = plan_set(TokenCursor.from_sql(f"GLOBAL read_only = {'ON' if mode else 'OFF'}"), plan_ctx)
         return await plan.run(ctx, None, ())
@@ -168,12 +168,14 @@ def _plan_set_configuration(arguments: list[str], plan_ctx: PlanContext) -> Plan
 def _validate_setting(setting: Value, value: Value) -> int | None:
     """Return the hours to store. Raises 1644, as a procedure's SIGNAL does."""
     if setting is None or to_text(setting).lower() != _RETENTION:
-        raise MySQLError(1644, "45000", f"Unknown configuration name; the only one is '{_RETENTION}'")
+        raise MySQLError(ER.SIGNAL_EXCEPTION, "45000", f"Unknown configuration name; the only one is '{_RETENTION}'")
     if value is None:
         return None
     text = to_text(value).strip()
     if not (text.isascii() and text.isdigit() and len(text) < 10 and 1 <= int(text) <= _MAX_RETENTION_H):
-        raise MySQLError(1644, "45000", f"'{_RETENTION}' must be NULL or between 1 and {_MAX_RETENTION_H}")
+        raise MySQLError(
+            ER.SIGNAL_EXCEPTION, "45000", f"'{_RETENTION}' must be NULL or between 1 and {_MAX_RETENTION_H}"
+        )
     return int(text)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
 from aurora_mysql.sql.access.grant_rules import (
@@ -46,14 +46,14 @@ def check_mandatory(catalog: Catalog, text: str) -> None:
     """Raise 3880 if a role in this mandatory_roles value has SYSTEM_USER, which every account would then have."""
     for role in sorted(parse_role_list(text)):
         if any(is_system_account(catalog, account) for account in (role, *expand_roles(catalog, [role]))):
-            raise mysql_error(3880, *role, SYSTEM_USER)
+            raise mysql_error(ER.DA_AUTH_ID_WITH_SYSTEM_USER_PRIV_IN_MANDATORY_ROLES, *role, SYSTEM_USER)
 
 
 def check_system_user_grant(catalog: Catalog, accounts: Iterable[Account]) -> None:
     """Raise 3897 if one of `accounts`, which are about to get SYSTEM_USER, is a mandatory role."""
     for account in accounts:
         if account in mandatory_roles(catalog):
-            raise mysql_error(3897, *account, SYSTEM_USER)
+            raise mysql_error(ER.CANNOT_GRANT_SYSTEM_PRIV_TO_MANDATORY_ROLE, *account, SYSTEM_USER)
 
 
 def activate_default_roles(ctx: SessionContext, services: InstanceServices) -> None:
@@ -80,7 +80,9 @@ def plan_create_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [name for name in names if name in catalog.users]
         # Scripts for the releases that lacked the built-in role create it themselves.
-        skip_accounts(ctx, "CREATE ROLE", existing, 3163, lenient=lenient or set(existing) == {SUPERUSER_ROLE})
+        skip_accounts(
+            ctx, "CREATE ROLE", existing, ER.USER_ALREADY_EXISTS, lenient=lenient or set(existing) == {SUPERUSER_ROLE}
+        )
         new = [name for name in names if name not in existing]
         check_definers(catalog, ctx, "CREATE ROLE", new)
         users: dict[Account, User | None] = {name: User(*name, locked=True, password_expired=True) for name in new}
@@ -99,7 +101,7 @@ def plan_drop_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         refuse_mandatory(ctx, catalog, names)
         missing = [name for name in names if name not in catalog.users]
-        skip_accounts(ctx, "DROP ROLE", missing, 3162, lenient=lenient)
+        skip_accounts(ctx, "DROP ROLE", missing, ER.USER_DOES_NOT_EXIST, lenient=lenient)
         dropped = {name for name in names if name in catalog.users}
         check_system_accounts(catalog, ctx, dropped)
         if not all(catalog.users[name].locked for name in dropped):
@@ -113,7 +115,7 @@ def plan_drop_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def refuse_mandatory(ctx: SessionContext, catalog: Catalog, names: Iterable[Account], *, lenient: bool = False) -> None:
     for name in names:
         if name in mandatory_roles(catalog):
-            raise_or_warn(ctx, mysql_error(3628, *name), lenient=lenient)
+            raise_or_warn(ctx, mysql_error(ER.MANDATORY_ROLE, *name), lenient=lenient)
 
 
 def plan_grant_roles(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -129,14 +131,14 @@ def plan_grant_roles(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         check_system_accounts(catalog, ctx, accounts)
         for name in (*names, *accounts):
             if name not in catalog.users:
-                raise mysql_error(3523, *name)
+                raise mysql_error(ER.UNKNOWN_AUTHID, *name)
         if any(is_system_account(catalog, role) for role in expand_roles(catalog, names)):
             check_system_user_grant(catalog, accounts)
         users: dict[Account, User | None] = {}
         for account in accounts:
             for name in names:
                 if account in expand_roles(catalog, [name]):
-                    raise mysql_error(4027, *name, *account)
+                    raise mysql_error(ER.ROLE_GRANTED_TO_ITSELF, *name, *account)
             user = catalog.users[account]
             held = {(name, host): with_admin for name, host, with_admin in user.roles}
             held |= {name: admin or held.get(name, False) for name in names}
@@ -165,11 +167,13 @@ def plan_revoke_roles(cur: TokenCursor, plan_ctx: PlanContext, *, lenient: bool)
         users: dict[Account, User | None] = {}
         for account in accounts:
             if account not in catalog.users:
-                raise_or_warn(ctx, mysql_error(3162 if ignore else 3523, *account), lenient=ignore)
+                raise_or_warn(
+                    ctx, mysql_error(ER.USER_DOES_NOT_EXIST if ignore else ER.UNKNOWN_AUTHID, *account), lenient=ignore
+                )
                 continue
             for name in names:
                 if name not in catalog.users:
-                    raise_or_warn(ctx, mysql_error(3523, *name), lenient=lenient)
+                    raise_or_warn(ctx, mysql_error(ER.UNKNOWN_AUTHID, *name), lenient=lenient)
             users[account] = remove_roles(catalog.users[account], names)
         return CatalogDelta(users=users)
 
@@ -185,7 +189,7 @@ def check_role_admin(ctx: SessionContext, catalog: Catalog, names: list[Account]
         return
     own = {(n, h) for account in accounts for n, h, admin in catalog.users[account].roles if admin}
     if not own.issuperset(names):
-        raise mysql_error(1227, "WITH ADMIN, ROLE_ADMIN, SUPER")
+        raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "WITH ADMIN, ROLE_ADMIN, SUPER")
 
 
 #: Selects roles from those granted to an account. Raises 3530 for a role that is not granted.
@@ -205,7 +209,7 @@ def parse_role_selector(cur: TokenCursor, plan_ctx: PlanContext) -> RoleSelector
         held = set(granted)
         for name in names:
             if name not in held:
-                raise mysql_error(3530, *name, *account)
+                raise mysql_error(ER.ROLE_NOT_GRANTED, *name, *account)
         return tuple(sorted(set(names)))
 
     return listed
@@ -248,6 +252,6 @@ def with_default_roles(catalog: Catalog, account: Account, choice: RoleSelector,
     """Return the account with the chosen default roles. `user` overrides the catalog's version of the account."""
     user = user or catalog.users.get(account)
     if user is None:
-        raise mysql_error(3523, *account)
+        raise mysql_error(ER.UNKNOWN_AUTHID, *account)
     granted = {(name, host) for name, host, _ in user.roles} | (mandatory_roles(catalog) & catalog.users.keys())
     return dataclasses.replace(user, default_roles=choice(account, granted))

@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import ConfigError, mysql_error, unsupported
+from aurora_mysql.errors import ER, ConfigError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.grant_rules import is_system_session
 from aurora_mysql.sql.access.visibility import Visibility
@@ -38,7 +38,7 @@ def find_session(services: InstanceServices, connection_id: int) -> SessionConte
     """Return the session that a KILL names. Raises 1094."""
     target = services.processes.get(connection_id)
     if target is None:
-        raise mysql_error(1094, connection_id)
+        raise mysql_error(ER.NO_SUCH_THREAD, connection_id)
     return target
 
 
@@ -60,7 +60,7 @@ def plan_kill(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         value = await evaluate(text, plan_ctx.services, ctx)
         target = find_session(plan_ctx.services, int(leading_number(to_text(value))[0]) if value is not None else 0)
         if not may_kill(plan_ctx.engine.catalog, ctx, target):
-            raise mysql_error(1095, target.connection_id)
+            raise mysql_error(ER.KILL_DENIED_ERROR, target.connection_id)
         target.interrupt(whole_connection=whole_connection)
 
     return ActionPlan(run)
@@ -83,7 +83,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             if not cur.at_end and not cur.peek_any("WITH", "FOR"):
                 named += cur.parse_list(cur.expect_name)
                 if duplicates := [name for name, count in Counter(named).items() if count > 1]:
-                    raise mysql_error(1066, duplicates[0][1])
+                    raise mysql_error(ER.NONUNIQ_TABLE, duplicates[0][1])
             if cur.accept_word("WITH"):
                 cur.expect_word("READ", "LOCK")
                 read_lock = True
@@ -126,7 +126,9 @@ async def flush_logs(
 ) -> None:
     query_logs = plan_ctx.services.query_logs
     if query_logs is not None and not await query_logs.flush(names, rotate=rotate):
-        ctx.warn("Warning", 1105, "The logs are still being written; the request will be completed afterwards")
+        ctx.warn(
+            "Warning", ER.UNKNOWN_ERROR, "The logs are still being written; the request will be completed afterwards"
+        )
 
 
 def plan_do(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -152,9 +154,9 @@ def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
         ctx.database = name.lower()
         return
     if not Visibility(catalog, ctx).can_use(name):
-        raise mysql_error(1044, ctx.user.user, ctx.login_host or ctx.user.host, name)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, ctx.user.user, ctx.login_host or ctx.user.host, name)
     if name not in catalog.databases and name.lower() not in ("mysql", "sys"):
-        raise mysql_error(1049, name)
+        raise mysql_error(ER.BAD_DB_ERROR, name)
     ctx.database = name
 
 
@@ -177,12 +179,12 @@ def plan_alter_instance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def reload(ctx: SessionContext) -> None:
         catalog = services.engine.catalog
         if not privileges.has_privilege(catalog, privileges.accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", ""):
-            raise mysql_error(1227, "CONNECTION_ADMIN")
+            raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "CONNECTION_ADMIN")
         if services.certificate is None or services.certificate.context is None:
-            raise mysql_error(3888, "TLS is not enabled")
+            raise mysql_error(ER.DA_SSL_LIBRARY_ERROR, "TLS is not enabled")
         try:
             await services.certificate.reload()
         except ConfigError as error:
-            raise mysql_error(3888, str(error)) from error
+            raise mysql_error(ER.DA_SSL_LIBRARY_ERROR, str(error)) from error
 
     return ActionPlan(reload)

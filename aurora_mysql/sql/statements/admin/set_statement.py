@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
 from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -145,7 +145,7 @@ class SetPlan:
         variables = self._services.variables
         if setting.kind == "user":
             if len(setting.name) > _MAX_NAME_CHARS or setting.name.endswith(" "):
-                ctx.warn("Warning", *extension(3061, "This name of a user variable"))
+                ctx.warn("Warning", *extension(ER.ILLEGAL_USER_VAR, "This name of a user variable"))
             ctx.user_variables[setting.name] = value
         elif setting.kind == "names":
             ctx.set_names(*_resolve_names(setting.name, value))
@@ -278,10 +278,10 @@ def _resolve_names(collation: str, value: Value) -> tuple[str, str]:
     charset = "default" if value is None else str(value).lower()
     known = get_charset("utf8mb4" if charset == "default" else charset)
     if known.name in WIDE_CHARSETS:
-        raise mysql_error(1231, "character_set_client", known.name)
+        raise mysql_error(ER.WRONG_VALUE_FOR_VAR, "character_set_client", known.name)
     chosen = get_collation(collation) if collation else None
     if chosen is not None and chosen.charset != known.name:
-        raise mysql_error(1253, chosen.name, known.name)
+        raise mysql_error(ER.COLLATION_CHARSET_MISMATCH, chosen.name, known.name)
     return known.name, chosen.name if chosen is not None else known.default_collation
 
 
@@ -311,7 +311,7 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> Result | None:
         persisted = [key for key in plan_ctx.engine.catalog.globals if not key.startswith(RDS_SETTING_PREFIX)]
         if name and name not in persisted:
-            raise_or_warn(ctx, mysql_error(3615, name), lenient=if_exists)
+            raise_or_warn(ctx, mysql_error(ER.VAR_DOES_NOT_EXIST, name), lenient=if_exists)
             return None
         removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
         if removed:

@@ -6,7 +6,7 @@ Each behaves as in a MySQL server where the feature is unused or unavailable, or
 from __future__ import annotations
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_for_read
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -34,9 +34,9 @@ def refuse_handler(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Reject HANDLER, as MySQL does for storage engines that don't support it."""
     database, name = cur.expect_name()
     if not cur.accept_any("OPEN"):
-        raise mysql_error(1109, name, "HANDLER")
+        raise mysql_error(ER.UNKNOWN_TABLE, name, "HANDLER")
     lookup_for_read(make_table_node(database, name), plan_ctx.database, plan_ctx)
-    raise mysql_error(1031, name)
+    raise mysql_error(ER.ILLEGAL_HA, name)
 
 
 def plan_shutdown(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -51,7 +51,7 @@ def plan_shutdown(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def refuse_restart(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
-    raise mysql_error(3707)
+    raise mysql_error(ER.RESTART_SERVER_FAILED)
 
 
 def refuse_resource_groups(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

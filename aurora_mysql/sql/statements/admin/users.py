@@ -11,7 +11,7 @@ from aurora_mysql.catalog.accounts import Grant, User
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.catalog.scram import with_password
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import check_definers, check_system_accounts, require_any
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -55,7 +55,7 @@ def _parse_plugin(cur: TokenCursor, plan_ctx: PlanContext) -> str:
     for name in plan_ctx.services.auth_plugins:
         if name.lower() == given:
             return name
-    raise mysql_error(1524, given)
+    raise mysql_error(ER.PLUGIN_IS_NOT_LOADED, given)
 
 
 def _parse_hash(cur: TokenCursor) -> str:
@@ -65,7 +65,7 @@ def _parse_hash(cur: TokenCursor) -> str:
     try:
         return bytes(cur.next().value).decode()
     except UnicodeDecodeError:
-        raise mysql_error(1827) from None
+        raise mysql_error(ER.PASSWORD_FORMAT) from None
 
 
 def _parse_spec(cur: TokenCursor, plan_ctx: PlanContext) -> _Spec:
@@ -109,7 +109,7 @@ def _parse_default_role(
             check_role_admin(ctx, catalog, named)
             for role in named:
                 if role not in catalog.users:
-                    raise mysql_error(3523, *role)
+                    raise mysql_error(ER.UNKNOWN_AUTHID, *role)
             user = dataclasses.replace(user, roles=tuple((*role, False) for role in sorted(named)))
         return with_default_roles(catalog, name, choice, user)
 
@@ -156,7 +156,7 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [spec.name for spec in specs if spec.name in catalog.users]
-        skip_accounts(ctx, "CREATE USER", existing, 3163, lenient=lenient)
+        skip_accounts(ctx, "CREATE USER", existing, ER.USER_ALREADY_EXISTS, lenient=lenient)
         check_definers(catalog, ctx, "CREATE USER", [spec.name for spec in specs if spec.name not in existing])
         users: dict[Account, User | None] = {
             spec.name: _apply_statement(User(*spec.name, plugin=default_plugin), spec, default_plugin, options, reuse)
@@ -180,7 +180,7 @@ def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if any(spec.name != own for spec in specs) or not options.is_empty:
         require_any(plan_ctx, _CREATE_USER, ("UPDATE", "mysql", ""))
     elif not own[0]:
-        raise mysql_error(1131)
+        raise mysql_error(ER.PASSWORD_ANONYMOUS_USER)
     default_plugin = str(plan_ctx.services.variables.get("default_authentication_plugin", plan_ctx.ctx))
     reuse = _read_reuse_policy(plan_ctx)
 
@@ -188,7 +188,7 @@ def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         check_system_accounts(catalog, ctx, [spec.name for spec in specs])
         missing = [spec.name for spec in specs if spec.name not in catalog.users]
         if missing and not lenient:
-            raise mysql_error(1396, "ALTER USER", accounts_text(missing))
+            raise mysql_error(ER.CANNOT_USER, "ALTER USER", accounts_text(missing))
         users: dict[Account, User | None] = {
             spec.name: _apply_statement(catalog.users[spec.name], spec, default_plugin, options, reuse)
             for spec in specs
@@ -209,7 +209,7 @@ def plan_set_password(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if name != own:
         require_any(plan_ctx, _CREATE_USER, ("UPDATE", "mysql", ""))
     elif not own[0]:
-        raise mysql_error(1131)
+        raise mysql_error(ER.PASSWORD_ANONYMOUS_USER)
     if cur.accept_word("TO", "RANDOM"):
         raise unsupported("SET PASSWORD TO RANDOM")
     cur.expect_op("=")
@@ -220,7 +220,7 @@ def plan_set_password(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
         check_system_accounts(catalog, ctx, [name])
         if name not in catalog.users:
-            raise mysql_error(1133)
+            raise mysql_error(ER.PASSWORD_NO_MATCH)
         user = catalog.users[name]
         return CatalogDelta(users={name: _apply_statement(user, spec, user.plugin, AccountOptions(), reuse)})
 
@@ -237,7 +237,7 @@ def plan_drop_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         check_system_accounts(catalog, ctx, names)
         refuse_mandatory(ctx, catalog, [name for name in names if name in catalog.users])
         missing = [name for name in names if name not in catalog.users]
-        skip_accounts(ctx, "DROP USER", missing, 3162, lenient=lenient)
+        skip_accounts(ctx, "DROP USER", missing, ER.USER_DOES_NOT_EXIST, lenient=lenient)
         dropped = {name for name in names if name in catalog.users}
         check_definers(catalog, ctx, "DROP USER", dropped)
         return build_drop_delta(catalog, dropped)
@@ -269,7 +269,7 @@ def _build_rename_delta(catalog: Catalog, pairs: list[tuple[Account, Account]]) 
     originals = {name: name for name in catalog.users}
     for old, new in pairs:
         if old not in originals or new in originals:
-            raise mysql_error(1396, "RENAME USER", accounts_text([old]))
+            raise mysql_error(ER.CANNOT_USER, "RENAME USER", accounts_text([old]))
         originals[new] = originals.pop(old)
     renamed = {old: new for new, old in originals.items() if old != new}
     users: dict[Account, User | None] = dict.fromkeys(renamed)

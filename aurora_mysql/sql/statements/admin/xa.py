@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.xa.branch import MAX_PART_BYTES, Xid
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -51,7 +51,7 @@ def plan_xa(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             case "ROLLBACK", _:
                 await xa.rollback(services.engine, ctx, xid)
             case _:
-                raise mysql_error(1398)
+                raise mysql_error(ER.XAER_INVAL)
 
     return ActionPlan(run)
 
@@ -101,8 +101,12 @@ def _plan_recover(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         xids = await engine.xa.list_prepared()
         # Earlier releases gave every account the empty result.
         if xids and not has_privilege(engine.catalog, accounts_of(engine.catalog, ctx), "XA_RECOVER_ADMIN", "", ""):
-            ctx.warn("Error", 1227, mysql_error(1227, "XA_RECOVER_ADMIN").message)
-            raise mysql_error(1401)
+            ctx.warn(
+                "Error",
+                ER.SPECIFIC_ACCESS_DENIED_ERROR,
+                mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "XA_RECOVER_ADMIN").message,
+            )
+            raise mysql_error(ER.XAER_RMERR)
         return ResultSet(
             columns, [(x.format_id, len(x.gtrid), len(x.bqual), format_data(x.gtrid + x.bqual)) for x in xids]
         )

@@ -10,7 +10,7 @@ from functools import partial
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, quote, with_current_keys
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.ddl_lock import AlterTurn
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
@@ -52,8 +52,6 @@ from aurora_mysql.sql.statements.ddl.table_builder import refuse_zero_defaults
 from aurora_mysql.sql.statements.ddl.tables import THREAD_PARTS_THRESHOLD, build_rename_delta
 from aurora_mysql.sql.statements.ddl.temporary import alter_temporary, find_temporary_table
 
-_DUPLICATE_ENTRY, _LOG_TOO_BIG = 1062, 1799
-
 
 async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
     temporary = find_temporary_table(run, (spec.database, spec.name))
@@ -69,11 +67,13 @@ async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
     engine, table = run.engine, run.get_table(spec.database, spec.name)
     async with engine.schema.with_alter_turn(run.ctx, table) as turn:
         if table.id in engine.crashed:
-            raise mysql_error(1194, table.name)
+            raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
         if spec.keys_switch:
-            run.ctx.warn("Note", 1031, mysql_error(1031, table.name).message)
+            run.ctx.warn("Note", ER.ILLEGAL_HA, mysql_error(ER.ILLEGAL_HA, table.name).message)
         if spec.has_order:
-            run.ctx.warn("Warning", 1105, f"ORDER BY ignored, as the rows of '{table.name}' are stored in key order")
+            run.ctx.warn(
+                "Warning", ER.UNKNOWN_ERROR, f"ORDER BY ignored, as the rows of '{table.name}' are stored in key order"
+            )
         if spec.partitions is not None:
             if spec.actions or spec.options:
                 raise unsupported("ALTER TABLE of partitions together with other changes")
@@ -103,10 +103,14 @@ async def _alter(run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) ->
     try:
         return await _Alteration(run, turn, table, spec).run()
     except MySQLError as error:
-        if error.errno != _LOG_TOO_BIG or "LOCK=NONE" in spec.online_clauses:
+        if error.errno != ER.INNODB_ONLINE_LOG_TOO_BIG or "LOCK=NONE" in spec.online_clauses:
             raise
     del run.ctx.warnings[warning_count:]
-    run.ctx.warn("Warning", _LOG_TOO_BIG, "The table was locked, because its changes exceeded the modification log.")
+    run.ctx.warn(
+        "Warning",
+        ER.INNODB_ONLINE_LOG_TOO_BIG,
+        "The table was locked, because its changes exceeded the modification log.",
+    )
     await turn.lock_table()
     return await _Alteration(run, turn, table, spec).run()
 
@@ -186,7 +190,11 @@ class _Alteration:
         for clause in self._spec.online_clauses:
             if clause == "ALGORITHM=INSTANT" or must_block_writes(table, altered):
                 how = "online" if is_online else "under an exclusive lock"
-                run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied {how}.")
+                run.ctx.warn(
+                    "Warning",
+                    ER.ALTER_OPERATION_NOT_SUPPORTED_REASON,
+                    f"{clause} was not followed: the table is copied {how}.",
+                )
         copy = partial(Rebuild, run, table, is_online=is_online, is_forced=self._spec.force_rebuild)
         if has_old_keys(altered.table):
             warning_count = len(run.ctx.warnings)
@@ -194,11 +202,11 @@ class _Alteration:
                 upgraded = replace(altered, table=with_current_keys(altered.table))
                 return await self._execute(copy(upgraded), row_count)
             except MySQLError as error:
-                if error.errno != _DUPLICATE_ENTRY or not has_old_keys(table):
+                if error.errno != ER.DUP_ENTRY or not has_old_keys(table):
                     raise
                 # The new keys may make two rows equal that the old ones tell apart. The table then keeps both.
                 del run.ctx.warnings[warning_count:]
-                run.ctx.warn("Warning", _DUPLICATE_ENTRY, f"{error.message}; the table keeps its old collation keys")
+                run.ctx.warn("Warning", ER.DUP_ENTRY, f"{error.message}; the table keeps its old collation keys")
         return await self._execute(copy(altered), row_count)
 
     async def _execute(self, work: Validation, row_count: int) -> int:
@@ -261,7 +269,7 @@ def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -
         return CatalogDelta(tables=tables)
     run.get_writable_schema(target[0])
     if target in catalog.tables or target in catalog.views:
-        raise mysql_error(1050, target[1])
+        raise mysql_error(ER.TABLE_EXISTS_ERROR, target[1])
     after = catalog.apply(CatalogDelta(tables=tables))
     moved = build_rename_delta(after, after.tables[key], target)
     return CatalogDelta(tables={**tables, **moved.tables}, triggers=moved.triggers)

@@ -16,7 +16,7 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index
 from aurora_mysql.catalog.shown_attributes import is_declared_btree
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.alter import AlterAction, AlterSpec
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns, rename_columns
@@ -91,7 +91,7 @@ def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: 
         if action.kind == "convert":
             _convert_charset(altered, action)
     if not altered.table.columns:
-        raise mysql_error(1090)
+        raise mysql_error(ER.CANT_REMOVE_ALL_FIELDS)
     refuse_broken_expressions(table, altered.table, altered.origin, altered.redefined)
     return altered
 
@@ -162,10 +162,14 @@ def _apply_options(altered: AlteredTable, spec: AlterSpec) -> None:
         altered.auto_increment = int(options["AUTO_INCREMENT"])
 
 
-def _get_column(altered: AlteredTable, name: str, errno: int = 1054) -> Column:
+def _get_column(altered: AlteredTable, name: str, errno: int = ER.BAD_FIELD_ERROR) -> Column:
     column = altered.table.column(name)
     if column is None:
-        raise mysql_error(1091, name) if errno == 1091 else mysql_error(1054, name, altered.table.name)
+        raise (
+            mysql_error(ER.CANT_DROP_FIELD_OR_KEY, name)
+            if errno == ER.CANT_DROP_FIELD_OR_KEY
+            else mysql_error(ER.BAD_FIELD_ERROR, name, altered.table.name)
+        )
     return column
 
 
@@ -191,7 +195,7 @@ def _find_position_after(altered: AlteredTable, columns: Sequence[Column], name:
     for candidates in (names, [(altered.origin[new] or "").lower() for new in names]):
         if name.lower() in candidates:
             return candidates.index(name.lower()) + 1
-    raise mysql_error(1054, name, altered.table.name)
+    raise mysql_error(ER.BAD_FIELD_ERROR, name, altered.table.name)
 
 
 def _add_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
@@ -199,7 +203,7 @@ def _add_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) ->
     assert spec is not None
     table = altered.table
     if table.column(spec.name) is not None:
-        raise mysql_error(1060, spec.name)
+        raise mysql_error(ER.DUP_FIELDNAME, spec.name)
     # Keys may already name the column, if it replaces a dropped one.
     column = build_column(spec, (table.charset, table.collation), altered.zone, primary=_is_primary(table, spec.name))
     indexes = tuple(adapt_index(index, column) for index in table.indexes)
@@ -226,7 +230,7 @@ def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction]) -> No
     origin: dict[str, str | None] = {}
     for old, new in zip(table.columns, columns, strict=True):
         if new.name.lower() in origin:
-            raise mysql_error(1060, new.name)
+            raise mysql_error(ER.DUP_FIELDNAME, new.name)
         origin[new.name.lower()] = altered.origin[old.name.lower()]
     altered.origin = origin
     altered.table = _rename_references(replace(table, columns=columns), {old: new.name for old, new in changed.items()})
@@ -240,13 +244,13 @@ def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction]) -> No
 def _build_changed_column(altered: AlteredTable, action: AlterAction) -> Column:
     table, old = altered.table, _get_column(altered, action.name)
     if action.column is None:
-        return replace(old, name=check_identifier(action.new_name, 1166))
+        return replace(old, name=check_identifier(action.new_name, ER.WRONG_COLUMN_NAME))
     charset = (table.charset, table.collation)
     column = build_column(action.column, charset, altered.zone, primary=_is_primary(table, old.name))
     _refuse_required_foreign_key(table, old, column)
     refuse_srid_change(table, old, column)
     if _is_virtual(old) != _is_virtual(column):
-        raise mysql_error(3106, "Changing the STORED status")
+        raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Changing the STORED status")
     _mark_redefined(altered, old)
     return column
 
@@ -264,7 +268,7 @@ def _mark_redefined(altered: AlteredTable, column: Column) -> None:
 def _refuse_required_foreign_key(table: Table, old: Column, new: Column) -> None:
     for fk in table.foreign_keys:
         if old.name in fk.columns and old.nullable and not new.nullable and "SET NULL" in (fk.on_delete, fk.on_update):
-            raise mysql_error(1830, new.name, fk.name)
+            raise mysql_error(ER.FK_COLUMN_NOT_NULL, new.name, fk.name)
 
 
 def _rename_references(table: Table, names: Mapping[str, str]) -> Table:
@@ -293,21 +297,21 @@ def _rename_references(table: Table, names: Mapping[str, str]) -> Table:
 
 
 def _drop_column(altered: AlteredTable, action: AlterAction, spec: AlterSpec, catalog: Catalog) -> None:
-    old = _get_column(altered, action.name, 1091)
+    old = _get_column(altered, action.name, ER.CANT_DROP_FIELD_OR_KEY)
     table, name = altered.table, old.name.lower()
     for fk in table.foreign_keys:
         if old.name in fk.columns:
-            raise mysql_error(1828, old.name, fk.name)
+            raise mysql_error(ER.FK_COLUMN_CANNOT_DROP, old.name, fk.name)
     for child, fk in list_referencing_keys(table, catalog):
         if old.name in fk.ref_columns:
-            raise mysql_error(1829, old.name, fk.name, f"{child.database}.{child.name}")
+            raise mysql_error(ER.FK_COLUMN_CANNOT_DROP_CHILD, old.name, fk.name, f"{child.database}.{child.name}")
     checks: list[Check] = []
     for check in table.checks:
         used_columns = referenced_columns(check.expression)
         if name not in used_columns:
             checks.append(check)
         elif len(used_columns) > 1:
-            raise mysql_error(3959, check.name, old.name)
+            raise mysql_error(ER.DEPENDENT_BY_CHECK_CONSTRAINT, check.name, old.name)
     indexes = []
     for index in table.indexes:
         parts = tuple(p for p in index.parts if p.column.lower() != name)
@@ -337,14 +341,14 @@ def _add_key(altered: AlteredTable, key: KeySpec) -> None:
     table = altered.table
     if key.kind == "PRIMARY":
         if table.primary is not None:
-            raise mysql_error(1068)
+            raise mysql_error(ER.MULTIPLE_PRI_KEY)
         key_columns = {part[0].lower() for part in key.parts}
         columns = tuple(replace(c, nullable=False) if c.name.lower() in key_columns else c for c in table.columns)
         table = replace(table, columns=columns)
     remaining = drop_superseded_indexes(table.indexes, key)
     index = build_index(key, table.columns, [i.name for i in remaining])
     if any(i.name.lower() == index.name.lower() for i in remaining):
-        raise mysql_error(1061, index.name)
+        raise mysql_error(ER.DUP_KEYNAME, index.name)
     altered.table = replace(table, indexes=(*remaining, index))
     if key.using == "BTREE":
         altered.btrees.add(index.name)
@@ -357,7 +361,7 @@ def _find_index(altered: AlteredTable, name: str) -> Index | None:
 def _drop_key(altered: AlteredTable, action: AlterAction) -> None:
     index = _find_index(altered, action.name)
     if index is None:
-        raise mysql_error(1091, action.name)
+        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, action.name)
     hidden = find_hidden_columns(altered.table.columns, index.columns)
     for name in hidden:
         altered.origin.pop(name)
@@ -374,16 +378,16 @@ def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
     for action in actions:
         index = _find_index(altered, action.name)
         if index is None:
-            raise mysql_error(1176, action.name, altered.table.name)
+            raise mysql_error(ER.KEY_DOES_NOT_EXITS, action.name, altered.table.name)
         if "PRIMARY" in (index.name, action.new_name.upper()):
-            raise mysql_error(1280, action.name if index.name == "PRIMARY" else action.new_name)
+            raise mysql_error(ER.WRONG_NAME_FOR_INDEX, action.name if index.name == "PRIMARY" else action.new_name)
         names[index.name] = action.new_name
     indexes = tuple(
         replace(i, name=names[i.name], generated=False) if i.name in names else i for i in altered.table.indexes
     )
     for name in names.values():
         if sum(index.name.lower() == name.lower() for index in indexes) > 1:
-            raise mysql_error(1061, name)
+            raise mysql_error(ER.DUP_KEYNAME, name)
     altered.table = replace(altered.table, indexes=indexes)
     altered.btrees = {names.get(name, name) for name in altered.btrees}
 
@@ -391,7 +395,7 @@ def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
 def _set_key_visibility(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
     index = _find_index(altered, action.name)
     if index is None:
-        raise mysql_error(1176, action.name, altered.table.name)
+        raise mysql_error(ER.KEY_DOES_NOT_EXITS, action.name, altered.table.name)
     changed = replace(index, visible=action.flag)
     altered.table = replace(altered.table, indexes=tuple(changed if i is index else i for i in altered.table.indexes))
 
@@ -399,14 +403,14 @@ def _set_key_visibility(altered: AlteredTable, action: AlterAction, catalog: Cat
 def _drop_foreign_key(altered: AlteredTable, action: AlterAction) -> None:
     remaining = tuple(f for f in altered.table.foreign_keys if f.name.lower() != action.name.lower())
     if len(remaining) == len(altered.table.foreign_keys):
-        raise mysql_error(1091, action.name)
+        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, action.name)
     altered.table = replace(altered.table, foreign_keys=remaining)
 
 
 def _drop_check(altered: AlteredTable, action: AlterAction) -> None:
     remaining = tuple(c for c in altered.table.checks if c.name.lower() != action.name.lower())
     if len(remaining) == len(altered.table.checks):
-        raise mysql_error(3821, action.name)
+        raise mysql_error(ER.CHECK_CONSTRAINT_NOT_FOUND, action.name)
     altered.table = replace(altered.table, checks=remaining)
 
 
@@ -419,13 +423,13 @@ def _drop_constraint(altered: AlteredTable, action: AlterAction) -> None:
     elif (index := _find_index(altered, name)) is not None and index.declared_unique:
         _drop_key(altered, action)
     else:
-        raise mysql_error(3940, action.name)
+        raise mysql_error(ER.CONSTRAINT_NOT_FOUND, action.name)
 
 
 def _set_check_enforcement(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
     name = action.name.lower()
     if not any(c.name.lower() == name for c in altered.table.checks):
-        raise mysql_error(3821, action.name)
+        raise mysql_error(ER.CHECK_CONSTRAINT_NOT_FOUND, action.name)
     altered.table = replace(
         altered.table,
         checks=tuple(replace(c, enforced=action.flag) if c.name.lower() == name else c for c in altered.table.checks),
@@ -459,7 +463,7 @@ def _convert_charset(altered: AlteredTable, action: AlterAction) -> None:
         if column.type.name in CHARACTER_TYPES:
             max_length = 65535 // CHARSETS[charset].max_bytes
             if column.type.name == "varchar" and (column.type.length or 0) > max_length:
-                raise mysql_error(1074, column.name, max_length)
+                raise mysql_error(ER.TOO_BIG_FIELDLENGTH, column.name, max_length)
             name = column.type.name
             if name in ("tinytext", "text", "mediumtext") and column.type.charset in CHARSETS:
                 # The new type holds as many characters as the old one.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ForeignKey, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.ddl.foreign_keys import are_compatible, find_covering_index, find_parent_index
 
@@ -35,10 +35,15 @@ def refuse_broken_expressions(old: Table, new: Table, origin: Mapping[str, str |
             if base is None or origin.get(name) == base.name:
                 continue
             if column.generated is not None:
-                raise mysql_error(3837 if column.name.startswith(FUNCTIONAL_PREFIX) else 3108, base.name)
+                raise mysql_error(
+                    ER.DEPENDENT_BY_FUNCTIONAL_INDEX
+                    if column.name.startswith(FUNCTIONAL_PREFIX)
+                    else ER.DEPENDENT_BY_GENERATED_COLUMN,
+                    base.name,
+                )
             is_replaced = name in origin and base.name not in origin.values()
             if not is_replaced:
-                raise mysql_error(3766, base.name, old.name)
+                raise mysql_error(ER.DEPENDENT_BY_DEFAULT_GENERATED_VALUE, base.name, old.name)
 
 
 def refuse_foreign_key_changes(
@@ -73,15 +78,17 @@ def refuse_foreign_key_changes(
             if column is not None and referenced is not None:
                 collations_differ = column.type.collation != referenced.type.collation
                 if not are_compatible(column.type, referenced.type) or (checked and collations_differ):
-                    raise mysql_error(3780, name, referenced_name, fk.name)
+                    raise mysql_error(ER.FK_INCOMPATIBLE_COLUMNS, name, referenced_name, fk.name)
             # If both columns are in this table, MySQL reports the earlier one.
             is_parent_first = (
                 changed and parent_changed and old.position[referenced_name.lower()] < old.position[name.lower()]
             )
             if checked and changed and not is_parent_first:
-                raise mysql_error(1832, name, fk.name)
+                raise mysql_error(ER.FK_COLUMN_CANNOT_CHANGE, name, fk.name)
             if checked:
-                raise mysql_error(1833, referenced_name, fk.name, f"{child.database}.{child.name}")
+                raise mysql_error(
+                    ER.FK_COLUMN_CANNOT_CHANGE_CHILD, referenced_name, fk.name, f"{child.database}.{child.name}"
+                )
 
 
 def refuse_lost_indexes(
@@ -99,4 +106,4 @@ def refuse_lost_indexes(
     for find, columns in needed:
         index = find(old, columns)
         if index is not None and find(new, [new_names.get(c.lower(), c) for c in columns]) is None:
-            raise mysql_error(1553, index.name)
+            raise mysql_error(ER.DROP_INDEX_FK, index.name)

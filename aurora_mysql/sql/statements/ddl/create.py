@@ -14,7 +14,7 @@ from aurora_mysql.catalog.histograms import with_histograms
 from aurora_mysql.catalog.model import Catalog, Database, Table
 from aurora_mysql.catalog.shown_attributes import with_declared_btrees, with_disabled_keys, with_written_check
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec, TableSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import (
     column_name_map,
@@ -104,15 +104,15 @@ def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Ta
     for spec in specs:
         name = spec.name or implicit.next()
         if name.lower() in used:
-            raise mysql_error(3822, name)
+            raise mysql_error(ER.CHECK_CONSTRAINT_DUP_NAME, name)
         expression = strip_qualifiers(spec.expression, table)
         check = build_check(dataclasses.replace(spec, expression=expression), name, columns)
         table = with_written_check(table, check, restore_spelling(check.expression, expression))
         used_columns = referenced_columns(check.expression)
         if spec.column and used_columns - {spec.column.lower()}:
-            raise mysql_error(3813, name)
+            raise mysql_error(ER.COLUMN_CHECK_CONSTRAINT_REFERENCES_OTHER_COLUMN, name)
         if used_columns & automatic:
-            raise mysql_error(3818, name)
+            raise mysql_error(ER.CHECK_CONSTRAINT_REFERS_AUTO_INCREMENT_COLUMN, name)
         checks.append(check)
         used.add(name.lower())
         implicit.add(name)
@@ -122,7 +122,7 @@ def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Ta
 def resolve_engine(name: str) -> str:
     """Return "InnoDB", the only engine, for any engine name that dumps may contain. Raises 1286 for unknown names."""
     if name.lower() not in ENGINES:
-        raise mysql_error(1286, name)
+        raise mysql_error(ER.UNKNOWN_STORAGE_ENGINE, name)
     return "InnoDB"
 
 

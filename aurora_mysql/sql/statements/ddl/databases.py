@@ -11,7 +11,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.duckdb_schema import drop_table_statements
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, raise_or_note
@@ -23,18 +23,20 @@ from aurora_mysql.sql.statements.ddl.tables import refuse_referenced
 async def create_database(
     run: DdlRun, name: str, if_not_exists: bool, charset: str | None, collation: str | None
 ) -> Result:
-    check_identifier(name, 1102)
+    check_identifier(name, ER.WRONG_DB_NAME)
     if name.lower() == "information_schema":
-        raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, run.ctx.user.user, run.ctx.user.host, name)
     async with run.lock_schema(name):
         if name.lower() in SYSTEM_SCHEMAS or name in run.catalog.databases:
-            raise_or_note(run, 1007, name, lenient=if_not_exists)
+            raise_or_note(run, ER.DB_CREATE_EXISTS, name, lenient=if_not_exists)
             return Ok(affected_rows=1, warnings=1)
         resolved = resolve(charset, collation, get_server_charset(run))
         has_leftovers = _has_leftovers(run.catalog, name)
         await run.commit(CatalogDelta(databases={name: Database(name, *resolved)}))
     if has_leftovers:
-        run.ctx.warn("Warning", 1105, f"Database '{name}' has objects that an earlier DROP DATABASE left behind")
+        run.ctx.warn(
+            "Warning", ER.UNKNOWN_ERROR, f"Database '{name}' has objects that an earlier DROP DATABASE left behind"
+        )
     return Ok(affected_rows=1, warnings=int(has_leftovers))
 
 
@@ -49,20 +51,20 @@ async def alter_database(run: DdlRun, name: str, charset: str | None, collation:
 async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
     if name.lower() in SYSTEM_SCHEMAS:
         if name.lower() == "information_schema":
-            raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
-        raise mysql_error(3552, name)
+            raise mysql_error(ER.DBACCESS_DENIED_ERROR, run.ctx.user.user, run.ctx.user.host, name)
+        raise mysql_error(ER.NO_SYSTEM_SCHEMA_ACCESS, name)
     engine, ctx = run.engine, run.ctx
     async with reserve_names(engine, ctx, [name], database_mode="X"):
         names = list(_remove_contents(run.catalog, name).tables) if _can_drop(run.catalog, name) else []
         async with engine.schema.with_names_exclusive(ctx, names, ()):
             catalog = run.catalog
             if not _can_drop(catalog, name):
-                return raise_or_note(run, 1008, name, lenient=if_exists)
+                return raise_or_note(run, ER.DB_DROP_EXISTS, name, lenient=if_exists)
             delta = _remove_contents(catalog, name)
             if not delta.tables.keys() <= set(names):
                 raise StalePlanError("the database has another table")
             tables = catalog.list_replaced(delta)
-            refuse_referenced(run, catalog, tables, 3730)
+            refuse_referenced(run, catalog, tables, ER.FK_CANNOT_DROP_PARENT)
             delta = replace(delta, databases={name: None} if name in catalog.databases else {})
             await run.commit(delta, drop_table_statements(tables), tables)
     if ctx.database == name:

@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Check, Column, ForeignKey, Index, Table
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
@@ -31,9 +31,13 @@ from aurora_mysql.sql.statements.ddl.table_builder import MAX_KEY_BYTES
 _VALUES = (exp.Column, exp.Literal, exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.Case, exp.If, exp.Cast)
 _VALUE_FUNCTIONS = ("if", "ifnull", "coalesce", "nullif", "length", "char_length")
 #: The functions that MySQL rejects in a default, with its errors.
-_NOT_IN_DEFAULTS = {"default": 3773, "name_const": 3769} | dict.fromkeys(
+_NOT_IN_DEFAULTS = {
+    "default": ER.DEFAULT_AS_VAL_GENERATED,
+    "name_const": ER.DEFAULT_VAL_GENERATED_FUNCTION_IS_NOT_ALLOWED,
+} | dict.fromkeys(
     ("found_rows", "row_count", "last_insert_id", "is_free_lock", "is_used_lock", "release_lock", "release_all_locks",
-     "current_user", "session_user", "system_user", "user", "version", "values"), 3770
+     "current_user", "session_user", "system_user", "user", "version", "values"),
+    ER.DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED,
 )  # fmt: skip
 
 
@@ -45,11 +49,13 @@ def warn_about_definition(
     known = set() if old is None else set(_find_problems(old, catalog))
     warnings = [problem for problem in _find_problems(new, catalog) if problem not in known]
     if renamed:  # the keys of other tables still have the old column names
-        warnings = [warning for warning in warnings if warning[0] != 3734]
+        warnings = [warning for warning in warnings if warning[0] != ER.FK_NO_COLUMN_PARENT]
     for check in () if old is None else old.checks:
         is_kept = any(other.name == check.name for other in new.checks)
         if is_kept and referenced_columns(check.expression) & {name.lower() for name in renamed}:
-            warnings.append(extension(3959, f"Renaming a column of the check constraint '{check.name}'"))
+            warnings.append(
+                extension(ER.DEPENDENT_BY_CHECK_CONSTRAINT, f"Renaming a column of the check constraint '{check.name}'")
+            )
     for number, message in (*_option_warnings(options, new), *warnings):
         run.ctx.warn("Warning", number, message)
 
@@ -69,7 +75,7 @@ def check_renamed_constraints(catalog: Catalog, old: Table, new: Table) -> None:
     changed = _list_constraint_names(new) - _list_constraint_names(old)
     for _, name in sorted(changed):
         if len(name) > 64:
-            raise mysql_error(1059, name)
+            raise mysql_error(ER.TOO_LONG_IDENT, name)
     added = changed if old.database == new.database else _list_constraint_names(new)
     for other in catalog.tables.values() if added else ():
         if other.database == new.database and other.id != old.id and (shared := added & _list_constraint_names(other)):
@@ -79,11 +85,15 @@ def check_renamed_constraints(catalog: Catalog, old: Table, new: Table) -> None:
 def warn_about_algorithm(run: DdlRun, spec: AlterSpec, *, would_copy: bool) -> None:
     """Warn if MySQL rejects the ALGORITHM or LOCK clause. `would_copy` says that it would copy the table."""
     algorithm = spec.modifiers.get("ALGORITHM")
-    is_reported = any(warning.errno == 1846 for warning in run.ctx.warnings)
+    is_reported = any(warning.errno == ER.ALTER_OPERATION_NOT_SUPPORTED_REASON for warning in run.ctx.warnings)
     if algorithm == "INSTANT" and "LOCK" in spec.modifiers:
-        run.ctx.warn("Warning", *extension(1221, "ALGORITHM=INSTANT with a LOCK clause"))
+        run.ctx.warn("Warning", *extension(ER.WRONG_USAGE, "ALGORITHM=INSTANT with a LOCK clause"))
     elif spec.online_clauses and (would_copy or algorithm == "COPY") and not is_reported:
-        run.ctx.warn("Warning", 1846, f"MySQL 8.0 may reject {spec.online_clauses[0]} for this change.")
+        run.ctx.warn(
+            "Warning",
+            ER.ALTER_OPERATION_NOT_SUPPORTED_REASON,
+            f"MySQL 8.0 may reject {spec.online_clauses[0]} for this change.",
+        )
 
 
 def warn_about_copied_keys(run: DdlRun, spec: AlterSpec, old: Table, renamed: Collection[str]) -> None:
@@ -92,32 +102,44 @@ def warn_about_copied_keys(run: DdlRun, spec: AlterSpec, old: Table, renamed: Co
         linked = {name.lower() for fk in old.foreign_keys for name in fk.columns}
         linked |= {name.lower() for _, fk in list_referencing_keys(old, run.catalog) for name in fk.ref_columns}
         if not linked.isdisjoint(map(str.lower, renamed)):
-            run.ctx.warn("Warning", *extension(1846, "ALGORITHM=COPY with a renamed column of a foreign key"))
+            run.ctx.warn(
+                "Warning",
+                *extension(
+                    ER.ALTER_OPERATION_NOT_SUPPORTED_REASON, "ALGORITHM=COPY with a renamed column of a foreign key"
+                ),
+            )
 
 
 def _list_constraint_names(table: Table) -> set[tuple[int, str]]:
     """Return the names of the checks and foreign keys, each after MySQL's error for a duplicate."""
-    return {(3822, one.name.lower()) for one in table.checks} | {(1826, one.name.lower()) for one in table.foreign_keys}
+    return {(ER.CHECK_CONSTRAINT_DUP_NAME, one.name.lower()) for one in table.checks} | {
+        (ER.FK_DUP_NAME, one.name.lower()) for one in table.foreign_keys
+    }
 
 
 def _name_problems(table: Table) -> Iterator[FormWarning]:
     names = [name for _, name in sorted(_list_constraint_names(table))] + [index.name for index in table.indexes]
     names += [name for fk in table.foreign_keys for name in (fk.ref_database, fk.ref_table, *fk.ref_columns)]
-    return (extension(1059, f"The name '{name}' of over 64 characters") for name in names if len(name) > 64)
+    return (
+        extension(ER.TOO_LONG_IDENT, f"The name '{name}' of over 64 characters") for name in names if len(name) > 64
+    )
 
 
 def _option_warnings(options: Mapping[str, str], table: Table) -> Iterator[FormWarning]:
     if options.get("ENGINE", "InnoDB").lower() == "innodb":
         if options.get("ROW_FORMAT", "").upper() in ("FIXED", "PAGE"):
-            yield extension(1031, f"ROW_FORMAT={options['ROW_FORMAT']}")
+            yield extension(ER.ILLEGAL_HA, f"ROW_FORMAT={options['ROW_FORMAT']}")
         if options.get("KEY_BLOCK_SIZE", "0") not in ("0", "1", "2", "4", "8", "16"):
-            yield extension(1031, f"KEY_BLOCK_SIZE={options['KEY_BLOCK_SIZE']}")
+            yield extension(ER.ILLEGAL_HA, f"KEY_BLOCK_SIZE={options['KEY_BLOCK_SIZE']}")
     if options.get("ENGINE", "InnoDB").lower() != "innodb":
-        yield 1266, f"Using storage engine InnoDB for table '{table.name}'"
+        yield ER.WARN_USING_OTHER_HANDLER, f"Using storage engine InnoDB for table '{table.name}'"
     if options.get("ENCRYPTION", "N").upper() == "Y":
-        yield 1235, "ENCRYPTION has no effect in aurora-mysql, where encryption is a setting of the whole cluster"
+        yield (
+            ER.NOT_SUPPORTED_YET,
+            "ENCRYPTION has no effect in aurora-mysql, where encryption is a setting of the whole cluster",
+        )
     if not options.get("TABLESPACE", "innodb_").startswith("innodb_"):
-        yield 1235, "TABLESPACE has no effect in aurora-mysql"
+        yield ER.NOT_SUPPORTED_YET, "TABLESPACE has no effect in aurora-mysql"
 
 
 def _find_problems(table: Table, catalog: Catalog) -> Iterator[FormWarning]:
@@ -133,9 +155,9 @@ def _find_problems(table: Table, catalog: Catalog) -> Iterator[FormWarning]:
 
 
 def _comment_problems(table: Table) -> Iterator[FormWarning]:
-    comments = [(1628, 2048, table.name, table.comment)]
-    comments += [(1629, 1024, column.name, column.comment) for column in table.columns]
-    comments += [(1688, 1024, index.name, index.comment) for index in table.indexes]
+    comments = [(ER.TOO_LONG_TABLE_COMMENT, 2048, table.name, table.comment)]
+    comments += [(ER.TOO_LONG_FIELD_COMMENT, 1024, column.name, column.comment) for column in table.columns]
+    comments += [(ER.TOO_LONG_INDEX_COMMENT, 1024, index.name, index.comment) for index in table.indexes]
     for errno, max_chars, name, comment in comments:
         if len(comment) > max_chars:
             yield extension(errno, f"A comment of over {max_chars} characters on '{name}'")
@@ -148,35 +170,47 @@ def _check_problems(check: Check) -> Iterator[FormWarning]:
         is_call = token.kind == "word" and (following[:1] == ["("] or token.upper in BARE_FUNCTIONS)
         has_arguments = following[:1] == ["("] and following != ["(", ")"]
         if is_call and volatility_of(token.text, has_arguments) is not Volatility.IMMUTABLE:
-            yield extension(3814, f"The function {token.text.lower()} in the check constraint '{check.name}'")
+            yield extension(
+                ER.CHECK_CONSTRAINT_NAMED_FUNCTION_IS_NOT_ALLOWED,
+                f"The function {token.text.lower()} in the check constraint '{check.name}'",
+            )
         elif token.kind in ("uservar", "sysvar"):
-            yield extension(3816, f"A variable in the check constraint '{check.name}'")
+            yield extension(ER.CHECK_CONSTRAINT_VARIABLES, f"A variable in the check constraint '{check.name}'")
     node = parse_one_mysql(f"SELECT {check.expression}").expressions[0].unnest()
     if isinstance(node, _VALUES) or (isinstance(node, exp.Anonymous) and node.name.lower() in _VALUE_FUNCTIONS):
-        yield extension(3812, f"A value instead of a condition in the check constraint '{check.name}'")
+        yield extension(
+            ER.NON_BOOLEAN_EXPR_FOR_CHECK_CONSTRAINT,
+            f"A value instead of a condition in the check constraint '{check.name}'",
+        )
 
 
 def _check_action_problems(check: Check, table: Table) -> Iterator[FormWarning]:
     for fk in table.foreign_keys:
         changes_columns = fk.on_delete == "SET NULL" or fk.on_update in ("SET NULL", "CASCADE")
         if changes_columns and referenced_columns(check.expression) & {name.lower() for name in fk.columns}:
-            yield extension(3823, f"The check constraint '{check.name}' on a column that '{fk.name}' changes")
+            yield extension(
+                ER.CHECK_CONSTRAINT_CLAUSE_USING_FK_REFER_ACTION_COLUMN,
+                f"The check constraint '{check.name}' on a column that '{fk.name}' changes",
+            )
 
 
 def _column_problems(table: Table) -> Iterator[FormWarning]:
     if all(column.invisible for column in table.user_columns):
-        yield extension(4028, "A table without a visible column")
+        yield extension(ER.TABLE_MUST_HAVE_A_VISIBLE_COLUMN, "A table without a visible column")
     for column in table.columns:
         if column.default_is_expr:
             yield from _default_problems(column, table)
         if any(len(member) > 255 for member in column.type.values):
-            yield extension(3505, f"A member of over 255 characters in '{column.name}'")
+            yield extension(ER.TOO_LONG_SET_ENUM_VALUE, f"A member of over 255 characters in '{column.name}'")
         if column.type.name == "set" and any("," in member for member in column.type.values):
-            yield extension(1367, f"A member with a comma in '{column.name}'")
+            yield extension(ER.ILLEGAL_VALUE_FOR_TYPE, f"A member with a comma in '{column.name}'")
         if column.auto_increment and column.type.name in ("float", "double"):
-            yield 3856, f"AUTO_INCREMENT for the floating point column '{column.name}' is deprecated in MySQL 8.0."
+            yield (
+                ER.WARN_DEPRECATED_FLOAT_AUTO_INCREMENT,
+                f"AUTO_INCREMENT for the floating point column '{column.name}' is deprecated in MySQL 8.0.",
+            )
         if _is_virtual(column) and table.primary is not None and column.name in table.primary.columns:
-            yield extension(3106, "A virtual generated column in a primary key")
+            yield extension(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "A virtual generated column in a primary key")
 
 
 def _is_virtual(column: Column | None) -> bool:
@@ -190,16 +224,22 @@ def _reads_computed_default(column: Column, table: Table) -> bool:
 def _default_problems(column: Column, table: Table) -> Iterator[FormWarning]:
     tokens = tokenize(column.default or "")
     if any(token.kind in ("uservar", "sysvar") for token in tokens):
-        yield extension(3772, f"A variable in the default of '{column.name}'")
+        yield extension(ER.DEFAULT_VAL_GENERATED_VARIABLES, f"A variable in the default of '{column.name}'")
     for name in (token.text.lower() for token in tokens if token.kind == "word"):
         if name == "default" and not _reads_computed_default(column, table):
             continue
         if name in _NOT_IN_DEFAULTS or is_aggregate_name(name):
-            yield extension(_NOT_IN_DEFAULTS.get(name, 1111), f"The function {name} in the default of '{column.name}'")
+            yield extension(
+                _NOT_IN_DEFAULTS.get(name, ER.INVALID_GROUP_FUNC_USE),
+                f"The function {name} in the default of '{column.name}'",
+            )
     for name in sorted(referenced_columns(column.default or "")):
         position = table.position.get(name, -1)
         if position >= table.position[column.name.lower()] and table.columns[position].default_is_expr:
-            yield extension(3767, f"A later column with an expression in the default of '{column.name}'")
+            yield extension(
+                ER.DEFAULT_VAL_GENERATED_NON_PRIOR,
+                f"A later column with an expression in the default of '{column.name}'",
+            )
 
 
 def _key_part_problems(index: Index, table: Table) -> Iterator[FormWarning]:
@@ -209,15 +249,19 @@ def _key_part_problems(index: Index, table: Table) -> Iterator[FormWarning]:
         size_bytes = (part.length or declared.length or 0) * CHARSETS[declared.charset or "binary"].max_bytes
         max_bytes = 255 if declared.name in ("tinytext", "tinyblob") else max_part_bytes
         if size_bytes > max_bytes:
-            yield extension(1071, f"A part of over {max_bytes} bytes in the key '{index.name}'")
+            yield extension(ER.TOO_LONG_KEY, f"A part of over {max_bytes} bytes in the key '{index.name}'")
         elif declared.length == 0:
-            errno = 3761 if part.column.startswith(FUNCTIONAL_PREFIX) else 1167
+            errno = (
+                ER.WRONG_KEY_COLUMN_FUNCTIONAL_INDEX
+                if part.column.startswith(FUNCTIONAL_PREFIX)
+                else ER.WRONG_KEY_COLUMN
+            )
             yield extension(errno, f"An empty part in the key '{index.name}'")
 
 
 def _index_problems(table: Table) -> Iterator[FormWarning]:
     if table.key_index is not None and not table.key_index.visible:
-        yield extension(3522, "An invisible index that serves as the primary key")
+        yield extension(ER.PK_INDEX_CANT_BE_INVISIBLE, "An invisible index that serves as the primary key")
     seen = set()
     for index in table.indexes:
         if index.kind == "BTREE":
@@ -225,7 +269,10 @@ def _index_problems(table: Table) -> Iterator[FormWarning]:
         shape = (index.parts, index.unique, index.kind)
         if index.name != "PRIMARY" and not index.generated:
             if shape in seen:
-                yield 1831, f"Duplicate index '{index.name}' defined on the table '{table.database}.{table.name}'."
+                yield (
+                    ER.DUP_INDEX,
+                    f"Duplicate index '{index.name}' defined on the table '{table.database}.{table.name}'.",
+                )
             seen.add(shape)
 
 
@@ -239,11 +286,11 @@ def _foreign_key_problems(table: Table, catalog: Catalog) -> Iterator[FormWarnin
     for child, fk, parent in links:
         columns = list(map(child.column, fk.columns))
         if any(map(_is_virtual, [*columns, *map(parent.column, fk.ref_columns)])):
-            yield extension(3733, f"A virtual column in the foreign key '{fk.name}'")
+            yield extension(ER.FK_CANNOT_USE_VIRTUAL_COLUMN, f"A virtual column in the foreign key '{fk.name}'")
         if "SET NULL" in (fk.on_delete, fk.on_update) and any(column and not column.nullable for column in columns):
-            yield extension(1830, f"A NOT NULL column that '{fk.name}' sets to NULL")
+            yield extension(ER.FK_COLUMN_NOT_NULL, f"A NOT NULL column that '{fk.name}' sets to NULL")
         if parent.partitioning is not None:
-            yield extension(1506, f"A partitioned parent of the foreign key '{fk.name}'")
+            yield extension(ER.FOREIGN_KEY_ON_PARTITIONED, f"A partitioned parent of the foreign key '{fk.name}'")
         try:
             check_against_parent(child, fk, parent)
         except MySQLError as error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, is_builtin, volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
@@ -29,16 +29,16 @@ def check_deterministic(expression: str, column: str) -> None:
         following = [later.text for later in tokens[position + 1 : position + 3]]
         is_call = token.kind == "word" and (following[:1] == ["("] or token.upper in BARE_FUNCTIONS)
         if is_call and (is_aggregate_name(name) or name == "group_concat"):
-            raise mysql_error(1111)
+            raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
         has_arguments = following[:1] == ["("] and following != ["(", ")"]
         reads_outside = name == "select" or name.startswith("@")
         is_mutable = is_call and volatility_of(name, has_arguments) is not Volatility.IMMUTABLE
         if reads_outside or (is_mutable and not FUNCTIONS[name].generated_column_exception):
             if column.startswith(FUNCTIONAL_PREFIX):
-                raise mysql_error(3758, _get_index_name(column))
+                raise mysql_error(ER.FUNCTIONAL_INDEX_FUNCTION_IS_NOT_ALLOWED, _get_index_name(column))
             if reads_outside:
-                raise mysql_error(3102, column)
-            raise mysql_error(3763, column, FUNCTIONS[name].names[0])
+                raise mysql_error(ER.GENERATED_COLUMN_FUNCTION_IS_NOT_ALLOWED, column)
+            raise mysql_error(ER.GENERATED_COLUMN_NAMED_FUNCTION_IS_NOT_ALLOWED, column, FUNCTIONS[name].names[0])
 
 
 def _get_index_name(hidden_column: str) -> str:
@@ -57,20 +57,22 @@ def check_generated(columns: Sequence[Column]) -> None:
         if column.generated is None:
             names = referenced_columns(column.default or "") if column.default_is_expr else set()
             if names & later:
-                raise mysql_error(3767, column.name)
+                raise mysql_error(ER.DEFAULT_VAL_GENERATED_NON_PRIOR, column.name)
             if names & auto_increment:
-                raise mysql_error(3768, column.name)
+                raise mysql_error(ER.DEFAULT_VAL_GENERATED_REF_AUTO_INC, column.name)
             if column.default_is_expr:
-                check_builtin_calls(column.default or "", 3770, column.name)
+                check_builtin_calls(
+                    column.default or "", ER.DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED, column.name
+                )
             continue
-        check_builtin_calls(column.generated, 3763, column.name)
+        check_builtin_calls(column.generated, ER.GENERATED_COLUMN_NAMED_FUNCTION_IS_NOT_ALLOWED, column.name)
         names = referenced_columns(column.generated)
         if names & later:
-            raise mysql_error(3107)
+            raise mysql_error(ER.GENERATED_COLUMN_NON_PRIOR)
         if names & auto_increment:
             if column.name.startswith(FUNCTIONAL_PREFIX):
-                raise mysql_error(3754, _get_index_name(column.name))
-            raise mysql_error(3109, column.name)
+                raise mysql_error(ER.FUNCTIONAL_INDEX_REF_AUTO_INCREMENT, _get_index_name(column.name))
+            raise mysql_error(ER.GENERATED_COLUMN_REF_AUTO_INC, column.name)
         later.discard(column.name.lower())
 
 

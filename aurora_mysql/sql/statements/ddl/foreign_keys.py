@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, ForeignKey, Index, IndexPart, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, KeySpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.ddl.table_builder import generate_index_name, sort_indexes
@@ -34,7 +34,7 @@ def add_foreign_key(
     if parent is None:
         if checked:
             _check_parent_names(fk)
-            raise mysql_error(1824, fk.ref_table)
+            raise mysql_error(ER.FK_CANNOT_OPEN_PARENT, fk.ref_table)
     else:
         fk = _resolve_parent_columns(table, fk, parent) if parent_is_self else check_against_parent(table, fk, parent)
     return _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk, later_indexes)
@@ -49,37 +49,41 @@ def check_self_references(table: Table, names: Collection[str]) -> None:
 
 def _check_parent_names(fk: ForeignKey) -> None:
     """Raise 1059, 1103 or 1166 if no parent can have the names that `fk` uses."""
-    for errno, name in ((1059, fk.ref_database), (1103, fk.ref_table), *((1166, name) for name in fk.ref_columns)):
+    for errno, name in (
+        (ER.TOO_LONG_IDENT, fk.ref_database),
+        (ER.WRONG_TABLE_NAME, fk.ref_table),
+        *((ER.WRONG_COLUMN_NAME, name) for name in fk.ref_columns),
+    ):
         if len(name) > 64 or name.endswith(" "):
             raise mysql_error(errno, name)
 
 
 def _refuse_duplicate(name: str, existing: Sequence[ForeignKey]) -> None:
     if any(f.name.lower() == name.lower() for f in existing):
-        raise mysql_error(1826, name)
+        raise mysql_error(ER.FK_DUP_NAME, name)
 
 
 def _build_foreign_key(table: Table, spec: ForeignKeySpec) -> ForeignKey:
     label = spec.name or spec.index_name or "foreign key without name"
     if not spec.ref_columns or len(spec.ref_columns) != len(spec.columns):
-        raise mysql_error(1239, label, "Key reference and table reference don't match")
+        raise mysql_error(ER.WRONG_FK_DEF, label, "Key reference and table reference don't match")
     name = spec.name or ImplicitNames(table, "_ibfk_", [f.name for f in table.foreign_keys]).next()
     if len(name) > 64:
-        raise mysql_error(1059, name)
+        raise mysql_error(ER.TOO_LONG_IDENT, name)
     columns = []
     for column_name in spec.columns:
         column = table.column(column_name)
         if column is None:
-            raise mysql_error(1072, column_name)
+            raise mysql_error(ER.KEY_COLUMN_DOES_NOT_EXITS, column_name)
         if column.name in columns:
-            raise mysql_error(1060, column.name)
+            raise mysql_error(ER.DUP_FIELDNAME, column.name)
         if "SET NULL" in (spec.on_delete, spec.on_update) and not column.nullable:
-            raise mysql_error(1830, column.name, name)
+            raise mysql_error(ER.FK_COLUMN_NOT_NULL, column.name, name)
         columns.append(column.name)
     stored = [column.generated for column in table.columns if column.generated and column.generated_stored]
     is_base = any(referenced_columns(expression) & set(map(str.lower, columns)) for expression in stored)
     if is_base and {"CASCADE", "SET NULL"} & {spec.on_delete, spec.on_update}:
-        raise mysql_error(1215)
+        raise mysql_error(ER.CANNOT_ADD_FOREIGN)
     return ForeignKey(
         name,
         tuple(columns),
@@ -95,7 +99,7 @@ def check_against_parent(table: Table, fk: ForeignKey, parent: Table) -> Foreign
     """Validate `fk` and return it with the parent's spelling of the column names. Raises 3734, 3780, 1822."""
     fk = _resolve_parent_columns(table, fk, parent)
     if find_parent_index(parent, fk.ref_columns) is None:
-        raise mysql_error(1822, fk.name, parent.name)
+        raise mysql_error(ER.FK_NO_INDEX_PARENT, fk.name, parent.name)
     return fk
 
 
@@ -104,9 +108,9 @@ def _resolve_parent_columns(table: Table, fk: ForeignKey, parent: Table) -> Fore
     for child_name, parent_name in zip(fk.columns, fk.ref_columns, strict=True):
         child, referenced = table.column(child_name), parent.column(parent_name)
         if referenced is None or child is None:
-            raise mysql_error(3734, parent_name, fk.name, parent.name)
+            raise mysql_error(ER.FK_NO_COLUMN_PARENT, parent_name, fk.name, parent.name)
         if not are_compatible(child.type, referenced.type) or child.type.collation != referenced.type.collation:
-            raise mysql_error(3780, child.name, referenced.name, fk.name)
+            raise mysql_error(ER.FK_INCOMPATIBLE_COLUMNS, child.name, referenced.name, fk.name)
         names.append(referenced.name)
     return replace(fk, ref_columns=tuple(names))
 

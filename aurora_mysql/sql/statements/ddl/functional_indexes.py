@@ -11,7 +11,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ColumnType, Database, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.array_cast import try_parse_array_cast
@@ -83,7 +83,7 @@ def extract_hidden_columns(
             rewritten.append(key)
             continue
         if key.kind == "PRIMARY":
-            raise mysql_error(3756)
+            raise mysql_error(ER.FUNCTIONAL_INDEX_PRIMARY_KEY)
         name = key.name or generate_index_name("functional_index", list(used))
         used.add(name.lower())
         parts: list[tuple[str, int | None, bool]] = []
@@ -102,26 +102,26 @@ def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expre
     name = next(name for name in names if table.column(name) is None)  # a renamed index keeps its columns
     expression, array_type = try_parse_array_cast(expression) or (expression, None)
     if any(token.kind == "word" and token.upper in ("SELECT", "VALUES") for token in tokenize(expression)):
-        raise mysql_error(3758, key)
+        raise mysql_error(ER.FUNCTIONAL_INDEX_FUNCTION_IS_NOT_ALLOWED, key)
     text = canonicalize(
         strip_qualifiers(expression, table),
         column_name_map(table.columns),
-        lambda unknown: mysql_error(1054, unknown, "functional index"),
+        lambda unknown: mysql_error(ER.BAD_FIELD_ERROR, unknown, "functional index"),
     )
     if isinstance(parse_one_mysql(f"SELECT ({text})").expressions[0].unnest(), exp.Tuple):
-        raise mysql_error(3800, key)
+        raise mysql_error(ER.FUNCTIONAL_INDEX_ROW_VALUE_IS_NOT_ALLOWED, key)
     if array_type is not None:
         infer_expression_type(run, table, text)  # This reports the errors in the expression.
         return ColumnSpec(name, array_type, generated=text, invisible=True)
     if text.startswith("`") and text.endswith("`") and text.count("`") == 2:
-        raise mysql_error(3762)
+        raise mysql_error(ER.FUNCTIONAL_INDEX_ON_FIELD)
     kind = infer_expression_type(run, table, text)
     if kind.name in GEOMETRY_TYPES:
-        raise mysql_error(3760)
+        raise mysql_error(ER.SPATIAL_FUNCTIONAL_INDEX)
     if kind.name == "json":
-        raise mysql_error(3753)
+        raise mysql_error(ER.FUNCTIONAL_INDEX_ON_JSON_OR_GEOMETRY_FUNCTION)
     if kind.name in TEXT_BYTES:
-        raise mysql_error(3757)
+        raise mysql_error(ER.FUNCTIONAL_INDEX_ON_LOB)
     return ColumnSpec(
         name,
         kind,

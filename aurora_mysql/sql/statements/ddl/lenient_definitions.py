@@ -9,7 +9,7 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
 from aurora_mysql.catalog.model import ColumnType, Database, Table
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, KeySpec, TableSpec
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -44,11 +44,15 @@ def _relax(
             declared = replace(declared, charset=charset, collation=None if column.binary_collation else collation)
         types[column.name.lower()] = declared
         _relax_column(run, column, declared)
-        column.comment = _shorten_comment(run, column.comment, f"field '{column.name}'", 1629, 1024)
+        column.comment = _shorten_comment(
+            run, column.comment, f"field '{column.name}'", ER.TOO_LONG_FIELD_COMMENT, 1024
+        )
     if "COMMENT" in spec.options:
-        spec.options["COMMENT"] = _shorten_comment(run, spec.options["COMMENT"], f"table '{spec.name}'", 1628, 2048)
+        spec.options["COMMENT"] = _shorten_comment(
+            run, spec.options["COMMENT"], f"table '{spec.name}'", ER.TOO_LONG_TABLE_COMMENT, 2048
+        )
     for key in keys:
-        key.comment = _shorten_comment(run, key.comment, f"index '{key.name}'", 1688, 1024)
+        key.comment = _shorten_comment(run, key.comment, f"index '{key.name}'", ER.TOO_LONG_INDEX_COMMENT, 1024)
         if key.kind == "KEY":  # a shorter unique key would reject other rows
             _shorten_key(run, key, types)
 
@@ -68,11 +72,13 @@ def _relax_column(run: DdlRun, spec: ColumnSpec, declared: ColumnType) -> None:
     if spec.default_kind == "literal" and (declared.name in TEXT_BYTES or declared.name == "json"):
         # MariaDB's dumps contain such defaults. MySQL would drop them, but accepts them as expressions.
         spec.default_kind = "expression"
-        run.ctx.warn("Warning", 1101, mysql_error(1101, spec.name).message)
+        run.ctx.warn("Warning", ER.BLOB_CANT_HAVE_DEFAULT, mysql_error(ER.BLOB_CANT_HAVE_DEFAULT, spec.name).message)
     elif declared.name in ("varchar", "varbinary") and size_bytes > MAX_ROW_BYTES and spec.default_kind != "literal":
         family = "text" if declared.name == "varchar" else "blob"
         spec.type = ColumnType(choose_text_type(size_bytes).replace("text", family))
-        run.ctx.warn("Note", 1246, f"Converting column '{spec.name}' from {declared.name.upper()} to {family.upper()}")
+        run.ctx.warn(
+            "Note", ER.AUTO_CONVERT, f"Converting column '{spec.name}' from {declared.name.upper()} to {family.upper()}"
+        )
     elif declared.name in ("enum", "set"):
         spec.may_repeat_members = True
         try:
@@ -88,4 +94,4 @@ def _shorten_key(run: DdlRun, key: KeySpec, types: Mapping[str, ColumnType]) -> 
             max_length = max_bytes // _get_char_bytes(declared)
             if (length or declared.length or 0) > max_length and (length or 0) <= (declared.length or length or 0):
                 key.parts[position] = (name, max_length, descending)
-                run.ctx.warn("Warning", 1071, mysql_error(1071, max_bytes).message)
+                run.ctx.warn("Warning", ER.TOO_LONG_KEY, mysql_error(ER.TOO_LONG_KEY, max_bytes).message)

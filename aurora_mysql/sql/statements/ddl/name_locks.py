@@ -13,7 +13,7 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.ddl_lock import holds_ddl_lock
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 
 @asynccontextmanager
@@ -34,7 +34,7 @@ async def reserve_names(
         MySQLError: 1205, 1213, 1223, 1317, 1836.
     """
     if not engine.is_writer:
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     if ctx.table_locks or ctx.draft is not None or holds_ddl_lock(engine, ctx):
         yield
         return

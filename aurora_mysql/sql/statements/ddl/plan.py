@@ -12,7 +12,7 @@ from aurora_mysql.catalog.stored_programs import Creation
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
@@ -42,19 +42,19 @@ class DdlRun:
     def resolve_schema(self, name: str) -> str:
         """Return `name`, or the current database if it is empty. Raises 1046 if there is neither."""
         if not name and not self.database:
-            raise mysql_error(1046)
+            raise mysql_error(ER.NO_DB_ERROR)
         return name or self.database
 
     def get_writable_schema(self, name: str) -> Database:
         """Return the database in which to create or change an object. Raises 1049; 1044 or 3552 for system schemas."""
         schema = self.resolve_schema(name)
         if schema.lower() == "information_schema":
-            raise mysql_error(1044, self.ctx.user.user, self.ctx.user.host, "information_schema")
+            raise mysql_error(ER.DBACCESS_DENIED_ERROR, self.ctx.user.user, self.ctx.user.host, "information_schema")
         if schema.lower() in SYSTEM_SCHEMAS:
-            raise mysql_error(3552, schema.lower())
+            raise mysql_error(ER.NO_SYSTEM_SCHEMA_ACCESS, schema.lower())
         database = self.catalog.databases.get(schema)
         if database is None:
-            raise mysql_error(1049, schema)
+            raise mysql_error(ER.BAD_DB_ERROR, schema)
         return database
 
     def get_table(self, database: str, name: str) -> Table:
@@ -63,8 +63,8 @@ class DdlRun:
         table = self.catalog.table(schema, name)
         if table is None:
             if (schema, name) in self.catalog.views:
-                raise mysql_error(1347, schema, name, "BASE TABLE")
-            raise mysql_error(1146, schema, name)
+                raise mysql_error(ER.WRONG_OBJECT, schema, name, "BASE TABLE")
+            raise mysql_error(ER.NO_SUCH_TABLE, schema, name)
         return table
 
     @property
@@ -94,7 +94,7 @@ class DdlRun:
     def refuse_read_only(self) -> None:
         """Raise 1792 in a read-only session. A read-only transaction has ended with the implicit commit."""
         if self.services.variables.get("transaction_read_only", self.ctx):
-            raise mysql_error(1792)
+            raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
 
     @asynccontextmanager
     async def lock_schema(

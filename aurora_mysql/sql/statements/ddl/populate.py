@@ -16,7 +16,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.sql.access import privileges
@@ -100,7 +100,7 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
     try:
         rows = await read_query(plan, ctx, ctx.transaction or transaction, shape.params)
     except MySQLError as error:
-        if error.errno == 1213 and ctx.transaction is not None and not ctx.is_in_substatement:
+        if error.errno == ER.LOCK_DEADLOCK and ctx.transaction is not None and not ctx.is_in_substatement:
             await abort(run.services, ctx, error)
         raise
     finally:

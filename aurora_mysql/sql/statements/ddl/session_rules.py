@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.catalog.model import ColumnType, Table
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
@@ -32,7 +32,7 @@ def substitute_engine(run: DdlRun, options: dict[str, str]) -> None:
     name = options.get("ENGINE", "InnoDB")
     is_unknown = name.lower() not in ENGINES and name.lower() not in _UNSUPPORTED_ENGINES
     if is_unknown and SqlMode.NO_ENGINE_SUBSTITUTION not in run.ctx.settings.sql_mode:
-        run.ctx.warn("Warning", 1286, mysql_error(1286, name).message)
+        run.ctx.warn("Warning", ER.UNKNOWN_STORAGE_ENGINE, mysql_error(ER.UNKNOWN_STORAGE_ENGINE, name).message)
         options["ENGINE"] = "MyISAM"  # like every engine that dumps contain, it is stored as InnoDB with warning 1266
 
 
@@ -69,9 +69,9 @@ def add_generated_key(run: DdlRun, spec: TableSpec) -> TableSpec:
     if has_key or not run.ctx.get_variable("sql_generate_invisible_primary_key"):
         return spec
     if any(column.name.lower() == _GENERATED_KEY for column in spec.columns):
-        raise mysql_error(4108, _GENERATED_KEY)
+        raise mysql_error(ER.GIPK_COLUMN_EXISTS, _GENERATED_KEY)
     if any(column.auto_increment for column in spec.columns):
-        raise mysql_error(4109)
+        raise mysql_error(ER.GIPK_FAILED_AUTOINC_COLUMN_EXISTS)
     if spec.partitioning is not None:
         raise unsupported("generating an invisible primary key for a partitioned table")
     key = ColumnSpec(
@@ -84,4 +84,4 @@ def require_primary_key(run: DdlRun, table: Table, alter: AlterSpec | None = Non
     """Raise 3750 if the created or altered `table` has no primary key and sql_require_primary_key is on."""
     only_renames = alter is not None and not alter.options and {a.kind for a in alter.actions} == {"rename table"}
     if table.primary is None and not only_renames and run.ctx.get_variable("sql_require_primary_key"):
-        raise mysql_error(3750)
+        raise mysql_error(ER.TABLE_WITHOUT_PK)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import KeySpec
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 
@@ -24,15 +24,15 @@ def is_spatial_key(key: KeySpec, columns: Sequence[Column]) -> bool:
     if key.kind in ("PRIMARY", "UNIQUE"):
         virtual = {column.name.lower() for column in columns if column.generated and not column.generated_stored}
         if key.parts[0][0].lower() in virtual:
-            raise mysql_error(3106, "Spatial index on virtual generated column")
-        raise mysql_error(3728)
+            raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Spatial index on virtual generated column")
+        raise mysql_error(ER.SPATIAL_UNIQUE_INDEX)
     if len(key.parts) > 1:
-        raise mysql_error(1070, 1)
+        raise mysql_error(ER.TOO_MANY_KEY_PARTS, 1)
     _, length, descending = key.parts[0]
     if length is not None:
-        raise mysql_error(1089)
+        raise mysql_error(ER.WRONG_SUB_KEY)
     if descending:
-        raise mysql_error(1221, "spatial/fulltext/hash index", "explicit index order")
+        raise mysql_error(ER.WRONG_USAGE, "spatial/fulltext/hash index", "explicit index order")
     return True
 
 
@@ -42,20 +42,26 @@ def check_spatial_indexes(table: Table) -> None:
         for column in filter(None, map(table.column, index.columns)):
             if index.kind != "SPATIAL":
                 if column.type.name in GEOMETRY_TYPES:
-                    raise mysql_error(3728) if index.unique else mysql_error(1170, column.name)
+                    raise (
+                        mysql_error(ER.SPATIAL_UNIQUE_INDEX)
+                        if index.unique
+                        else mysql_error(ER.BLOB_KEY_WITHOUT_LENGTH, column.name)
+                    )
             elif column.type.name not in GEOMETRY_TYPES:
-                raise mysql_error(1687)
+                raise mysql_error(ER.SPATIAL_MUST_HAVE_GEOM_COL)
             elif column.generated is not None and not column.generated_stored:
-                raise mysql_error(3106, "Spatial index on virtual generated column")
+                raise mysql_error(
+                    ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Spatial index on virtual generated column"
+                )
             elif column.nullable:
-                raise mysql_error(1252)
+                raise mysql_error(ER.SPATIAL_CANT_HAVE_NULL)
 
 
 def refuse_srid_change(table: Table, old: Column, new: Column) -> None:
     """Raise 3644 if a column with a SPATIAL index gets another SRID."""
     is_indexed = any(index.kind == "SPATIAL" and old.name in index.columns for index in table.indexes)
     if is_indexed and new.type.name in GEOMETRY_TYPES and old.type.srid != new.type.srid:
-        raise mysql_error(3644, old.name)
+        raise mysql_error(ER.CANNOT_ALTER_SRID_DUE_TO_INDEX, old.name)
 
 
 def warn_about_missing_srids(run: DdlRun, table: Table, old_index_names: Iterable[str] = ()) -> None:
@@ -64,4 +70,8 @@ def warn_about_missing_srids(run: DdlRun, table: Table, old_index_names: Iterabl
     for index in table.indexes:
         column = table.column(index.columns[0])
         if index.kind == "SPATIAL" and index.name not in known and column is not None and column.type.srid is None:
-            run.ctx.warn("Warning", 3674, mysql_error(3674, column.name).message)
+            run.ctx.warn(
+                "Warning",
+                ER.WARN_USELESS_SPATIAL_INDEX,
+                mysql_error(ER.WARN_USELESS_SPATIAL_INDEX, column.name).message,
+            )

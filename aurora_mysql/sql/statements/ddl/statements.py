@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -74,7 +74,9 @@ def plan_schema_change(text: str, plan_ctx: PlanContext) -> Plan:
     """Plan a statement about databases, tables, indexes or views."""
     cur = TokenCursor.from_sql(text)
     if any([token.end - token.start > _MAX_LITERAL_LENGTH for token in cur.tokens]):
-        raise mysql_error(3170, _MAX_LITERAL_LENGTH, "a literal of a definition", "Every instance keeps it in memory.")
+        raise mysql_error(
+            ER.CAPACITY_EXCEEDED, _MAX_LITERAL_LENGTH, "a literal of a definition", "Every instance keeps it in memory."
+        )
     if SqlMode.REAL_AS_FLOAT in plan_ctx.settings.sql_mode:
         cur.tokens = [replace(t, text="FLOAT", value="FLOAT") if t.upper == "REAL" else t for t in cur.tokens]
     keyword = cur.accept_any("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME")
@@ -228,7 +230,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             if action.kind == "rename table":
                 plan_ctx.require_on_table("DROP", spec.database or plan_ctx.database, spec.name)
                 if not (action.target[0] or plan_ctx.database):
-                    plan_ctx.ctx.warn("Warning", *extension(1046, "A new name without a database"))
+                    plan_ctx.ctx.warn("Warning", *extension(ER.NO_DB_ERROR, "A new name without a database"))
                 action.target = (action.target[0] or plan_ctx.database or spec.database, action.target[1])
                 _require_rename_target(plan_ctx, action.target)
             if action.foreign_key is not None:

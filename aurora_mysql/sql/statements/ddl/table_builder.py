@@ -28,7 +28,7 @@ from aurora_mysql.catalog.values.converters import converter, to_text
 from aurora_mysql.catalog.values.multi_valued import is_multi_valued
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, KeySpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import (
@@ -56,10 +56,10 @@ _TYPE_BYTES = {
 }  # fmt: skip
 
 
-def check_identifier(name: str, errno: int = 1103) -> str:
+def check_identifier(name: str, errno: int = ER.WRONG_TABLE_NAME) -> str:
     """Return `name` if valid. Raises 1059 if too long, else `errno`: 1102 (database), 1103 (table), 1166 (column)."""
     if len(name) > 64:
-        raise mysql_error(1059, name)
+        raise mysql_error(ER.TOO_LONG_IDENT, name)
     if not name or name.endswith(" ") or "\0" in name:
         raise mysql_error(errno, name)
     return name
@@ -67,19 +67,19 @@ def check_identifier(name: str, errno: int = 1103) -> str:
 
 def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzinfo, *, primary: bool = False) -> Column:
     """Build one column. `primary` marks a primary key part, which is NOT NULL (1171 if declared NULL)."""
-    name = check_identifier(spec.name, 1166)
+    name = check_identifier(spec.name, ER.WRONG_COLUMN_NAME)
     if name.lower() == HIDDEN_KEY:
-        raise mysql_error(1166, name)
+        raise mysql_error(ER.WRONG_COLUMN_NAME, name)
     column_type = _resolve_type(spec, table_charset)
     if column_type.name in ("enum", "set") and not spec.may_repeat_members:
         check_members(name, column_type)
     if (primary or spec.primary) and spec.nullable is True:
-        raise mysql_error(1171)
+        raise mysql_error(ER.PRIMARY_CANT_HAVE_NULL)
     nullable = not (spec.nullable is False or primary or spec.primary or spec.auto_increment)
     if spec.auto_increment and column_type.name not in _AUTO_INCREMENT_TYPES:
-        raise mysql_error(1063, name)
+        raise mysql_error(ER.WRONG_FIELD_SPEC, name)
     if spec.on_update is not None and column_type.name not in ("datetime", "timestamp"):
-        raise mysql_error(1294, name)
+        raise mysql_error(ER.INVALID_ON_UPDATE, name)
     if spec.generated is not None:
         for clause, is_present in (
             ("DEFAULT", spec.default_kind),
@@ -87,10 +87,12 @@ def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzin
             ("ON UPDATE", spec.on_update),
         ):
             if is_present:
-                raise mysql_error(1221, clause, "generated column")
+                raise mysql_error(ER.WRONG_USAGE, clause, "generated column")
         check_deterministic(spec.generated, name)
         if spec.primary and not spec.generated_stored:
-            raise mysql_error(3106, "Defining a virtual generated column as primary key")
+            raise mysql_error(
+                ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Defining a virtual generated column as primary key"
+            )
     column = Column(
         name,
         column_type,
@@ -112,7 +114,7 @@ def check_members(name: str, column_type: ColumnType) -> None:
     for member in column_type.values:
         key = member.lower() if ignores_case else member
         if key in seen:
-            raise mysql_error(1291, name, member, column_type.name.upper())
+            raise mysql_error(ER.DUPLICATED_VALUE_IN_TYPE, name, member, column_type.name.upper())
         seen.add(key)
 
 
@@ -125,17 +127,17 @@ def apply_default(column: Column, kind: str, text: str, zone: dt.tzinfo) -> Colu
         return column.with_default_dropped(True)
     if kind == "null":
         if not column.nullable:
-            raise mysql_error(1067, name)
+            raise mysql_error(ER.INVALID_DEFAULT, name)
         return replace(column, default=None, default_is_expr=False)
     if column.auto_increment:
-        raise mysql_error(1067, name)
+        raise mysql_error(ER.INVALID_DEFAULT, name)
     if kind == "expression" and is_current_timestamp(text):
         # In parentheses it is an ordinary expression default, which any column type may have.
         text = "now" + (text[len("CURRENT_TIMESTAMP") :].strip() or "()")
     if kind in ("now", "expression"):
         return replace(column, default=text, default_is_expr=True)
     if column.type.name in _BLOBS or column.type.name == "json" or column.type.name in GEOMETRY_TYPES:
-        raise mysql_error(1101, name)
+        raise mysql_error(ER.BLOB_CANT_HAVE_DEFAULT, name)
     return replace(column, default=_normalize_default(column, text, zone), default_is_expr=False)
 
 
@@ -146,7 +148,7 @@ def refuse_zero_defaults(run: DdlRun, columns: Iterable[Column]) -> None:
             try:
                 converter(column, strict=True, dates=run.dates)(column.default.strip("'"), 1, lambda *_: None)
             except MySQLError:
-                raise mysql_error(1067, column.name) from None
+                raise mysql_error(ER.INVALID_DEFAULT, column.name) from None
 
 
 def _normalize_default(column: Column, text: str, zone: dt.tzinfo) -> str:
@@ -162,9 +164,9 @@ def _normalize_default(column: Column, text: str, zone: dt.tzinfo) -> str:
         convert = converter(column, strict=True, zone=zone, dates=ANY_DATE)
         stored: Value = convert(value, 1, lambda level, errno, message: problems.append(errno))
     except MySQLError as error:
-        raise mysql_error(1067, column.name) from error
+        raise mysql_error(ER.INVALID_DEFAULT, column.name) from error
     if problems and column.type.name in ("char", "varchar"):
-        raise mysql_error(1067, column.name)
+        raise mysql_error(ER.INVALID_DEFAULT, column.name)
     kind = column.type.name
     if kind == "bit":
         return f"b'{stored:b}'"
@@ -197,7 +199,7 @@ def _resolve_type(spec: ColumnSpec, table_charset: tuple[str, str]) -> ColumnTyp
     name = column_type.name
     if name not in CHARACTER_TYPES:
         if name == "varbinary" and (column_type.length is None or column_type.length > MAX_ROW_BYTES):
-            raise mysql_error(1074, spec.name, MAX_ROW_BYTES)
+            raise mysql_error(ER.TOO_BIG_FIELDLENGTH, spec.name, MAX_ROW_BYTES)
         return column_type
     charset, collation = resolve(spec.charset, None if spec.binary_collation else spec.collation, table_charset)
     if spec.binary_collation:
@@ -211,10 +213,10 @@ def _resolve_type(spec: ColumnSpec, table_charset: tuple[str, str]) -> ColumnTyp
         return replace(column_type, name=binary, charset=None, collation=None)
     if name == "varchar":
         if column_type.length is None:
-            raise mysql_error(1064, spec.name, 1)
+            raise mysql_error(ER.PARSE_ERROR, spec.name, 1)
         max_length = MAX_ROW_BYTES // CHARSETS[charset].max_bytes
         if column_type.length > max_length:
-            raise mysql_error(1074, spec.name, max_length)
+            raise mysql_error(ER.TOO_BIG_FIELDLENGTH, spec.name, max_length)
     return replace(column_type, charset=charset, collation=collation)
 
 
@@ -223,34 +225,34 @@ def build_index(key: KeySpec, columns: Sequence[Column], taken: Sequence[str]) -
     is_spatial = is_spatial_key(key, columns)
     by_name = {c.name.lower(): c for c in columns}
     if len(key.parts) > 16:
-        raise mysql_error(1070, 16)
+        raise mysql_error(ER.TOO_MANY_KEY_PARTS, 16)
     parts: list[IndexPart] = []
     total = 0
     for name, length, descending in key.parts:
         column = by_name.get(name.lower())
         if column is None or column.name == HIDDEN_KEY:
-            raise mysql_error(1072, name)
+            raise mysql_error(ER.KEY_COLUMN_DOES_NOT_EXITS, name)
         if any(p.column.lower() == name.lower() for p in parts):
-            raise mysql_error(1060, column.name)
+            raise mysql_error(ER.DUP_FIELDNAME, column.name)
         if key.kind == "FULLTEXT":
             if column.type.name not in CHARACTER_TYPES - {"enum", "set"}:
-                raise mysql_error(1283, column.name)
+                raise mysql_error(ER.BAD_FT_COLUMN, column.name)
             parts.append(IndexPart(column.name))
             continue
         part, size = (IndexPart(column.name), 0) if is_spatial else _build_index_part(column, length, descending)
         if size > MAX_KEY_BYTES:
-            raise mysql_error(1071, MAX_KEY_BYTES)
+            raise mysql_error(ER.TOO_LONG_KEY, MAX_KEY_BYTES)
         parts.append(part)
         total += size
     if total > MAX_KEY_BYTES:
-        raise mysql_error(1071, MAX_KEY_BYTES)
+        raise mysql_error(ER.TOO_LONG_KEY, MAX_KEY_BYTES)
     if key.kind == "PRIMARY":
         return Index("PRIMARY", tuple(parts), unique=True, comment=key.comment)
     name = key.name or generate_index_name(parts[0].column, taken)
     if len(name) > 64:
-        raise mysql_error(1059, name)
+        raise mysql_error(ER.TOO_LONG_IDENT, name)
     if name.upper() == "PRIMARY":
-        raise mysql_error(1280, name)
+        raise mysql_error(ER.WRONG_NAME_FOR_INDEX, name)
     if arrays := sum(is_multi_valued(by_name[part.column.lower()].type) for part in parts):
         if arrays > 1:
             raise unsupported("more than one multi-valued key part per index")
@@ -276,23 +278,23 @@ def _build_index_part(column: Column, length: int | None, descending: bool) -> t
     width = CHARSETS[column.type.charset].max_bytes if column.type.charset in CHARSETS else 1
     if is_multi_valued(column.type):
         if descending:
-            raise mysql_error(1221, "multi-valued index", "explicit index order")
+            raise mysql_error(ER.WRONG_USAGE, "multi-valued index", "explicit index order")
         return IndexPart(column.name), 0
     if kind == "json":
-        raise mysql_error(3152, column.name)
+        raise mysql_error(ER.JSON_USED_AS_KEY, column.name)
     if length is not None and length != _fixed_key_bytes(column.type):
         if kind not in _STRINGS or length == 0:
-            raise mysql_error(1089)
+            raise mysql_error(ER.WRONG_SUB_KEY)
         declared = column.type.length if kind not in _BLOBS else None
         if declared is not None:
             if length > declared:
-                raise mysql_error(1089)
+                raise mysql_error(ER.WRONG_SUB_KEY)
             if length == declared:
                 length = None
         if length is not None:
             return IndexPart(column.name, length, descending), length * width
     if kind in _BLOBS:
-        raise mysql_error(1170, column.name)
+        raise mysql_error(ER.BLOB_KEY_WITHOUT_LENGTH, column.name)
     if kind in ("char", "varchar", "binary", "varbinary"):
         return IndexPart(column.name, None, descending), (column.type.length or 1) * width
     return IndexPart(column.name, None, descending), storage_bytes(column)
@@ -361,11 +363,15 @@ def build_check(spec: CheckSpec, name: str, columns: Mapping[str, str]) -> Check
 
     def build_error(unknown: str) -> MySQLError:
         if unknown.upper() == "SELECT":
-            return mysql_error(3815, name)
-        return mysql_error(3813, name) if spec.column else mysql_error(3820, name, unknown)
+            return mysql_error(ER.CHECK_CONSTRAINT_FUNCTION_IS_NOT_ALLOWED, name)
+        return (
+            mysql_error(ER.COLUMN_CHECK_CONSTRAINT_REFERENCES_OTHER_COLUMN, name)
+            if spec.column
+            else mysql_error(ER.CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, name, unknown)
+        )
 
     expression = canonicalize(spec.expression, columns, build_error)
-    check_builtin_calls(expression, 3814, name)
+    check_builtin_calls(expression, ER.CHECK_CONSTRAINT_NAMED_FUNCTION_IS_NOT_ALLOWED, name)
     return Check(name, expression, spec.enforced)
 
 
@@ -377,7 +383,9 @@ def finish_generated(columns: Sequence[Column], table: Table) -> tuple[Column, .
     """
 
     def normalize(expression: str, clause: str) -> str:
-        return canonicalize(strip_qualifiers(expression, table), names, lambda name: mysql_error(1054, name, clause))
+        return canonicalize(
+            strip_qualifiers(expression, table), names, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, clause)
+        )
 
     finished = []
     names = column_name_map(columns)
@@ -399,31 +407,35 @@ def finish_table(table: Table) -> Table:
     """
     columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
     if not columns:
-        raise mysql_error(1113)
+        raise mysql_error(ER.TABLE_MUST_HAVE_COLUMNS)
     if len(columns) > MAX_COLUMNS:
-        raise mysql_error(1117)
+        raise mysql_error(ER.TOO_MANY_FIELDS)
     seen: set[str] = set()
     for column in columns:
         if column.name.lower() in seen:
-            raise mysql_error(1060, column.name)
+            raise mysql_error(ER.DUP_FIELDNAME, column.name)
         seen.add(column.name.lower())
     for column in collation_key_columns(table):
         if f"{COLLATION_KEY_PREFIX}{column.name}".lower() in seen:
-            raise mysql_error(1166, f"{COLLATION_KEY_PREFIX}{column.name}")  # reserved for the collation key
+            raise mysql_error(
+                ER.WRONG_COLUMN_NAME, f"{COLLATION_KEY_PREFIX}{column.name}"
+            )  # reserved for the collation key
     names: set[str] = set()
     for index in table.indexes:
         if index.name.lower() in names:
-            raise mysql_error(1068) if index.name == "PRIMARY" else mysql_error(1061, index.name)
+            raise (
+                mysql_error(ER.MULTIPLE_PRI_KEY) if index.name == "PRIMARY" else mysql_error(ER.DUP_KEYNAME, index.name)
+            )
         names.add(index.name.lower())
     check_spatial_indexes(table)
     if len(table.indexes) > 64:
-        raise mysql_error(1069, 64)
+        raise mysql_error(ER.TOO_MANY_KEYS, 64)
     automatic = [c for c in columns if c.auto_increment]
     leading = {i.columns[0].lower() for i in table.indexes}
     if len(automatic) > 1 or (automatic and automatic[0].name.lower() not in leading):
-        raise mysql_error(1075)
+        raise mysql_error(ER.WRONG_AUTO_KEY)
     if sum(map(storage_bytes, columns)) > MAX_ROW_BYTES:
-        raise mysql_error(1118, MAX_ROW_BYTES)
+        raise mysql_error(ER.TOO_BIG_ROWSIZE, MAX_ROW_BYTES)
     columns = finish_generated(columns, table)
     finished = replace(table, columns=columns, indexes=sort_indexes(table.indexes, columns))
     if finished.key_index is None:

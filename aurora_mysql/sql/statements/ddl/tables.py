@@ -13,7 +13,7 @@ from typing import TypeVar
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, with_current_keys
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table
 from aurora_mysql.catalog.stored_programs import Trigger
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.parse.ddl.nodes import TableSpec
 from aurora_mysql.sql.parse.portability.extensions import extension
@@ -60,7 +60,7 @@ async def create_table(run: DdlRun, spec: TableSpec) -> Result:
             return await _create_from_select(run, spec)
         async with run.engine.schema.with_table_exclusive(run.ctx, ()):
             if _is_skipped(run, spec):
-                return ok_with_note(run, 1050, spec.name)
+                return ok_with_note(run, ER.TABLE_EXISTS_ERROR, spec.name)
             if spec.like is None:
                 substitute_engine(run, spec.options)
                 apply_implicit_timestamps(run, spec.columns)
@@ -74,7 +74,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
     engine, ctx = run.engine, run.ctx
     engine.check_write(ctx)
     if _is_skipped(run, spec):
-        return ok_with_note(run, 1050, spec.name)
+        return ok_with_note(run, ER.TABLE_EXISTS_ERROR, spec.name)
     substitute_engine(run, spec.options)
     apply_implicit_timestamps(run, spec.columns)
     selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
@@ -87,7 +87,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
         result, changes = await build_changes(run, spec, rows.table, selected)
         async with engine.schema.with_table_exclusive(ctx, ()):
             if _is_skipped(run, spec):
-                return ok_with_note(run, 1050, spec.name)
+                return ok_with_note(run, ER.TABLE_EXISTS_ERROR, spec.name)
             if run.catalog is not catalog:
                 await _build_table(run, spec)  # another table may have taken the name of a constraint
             table = dataclasses.replace(
@@ -104,7 +104,7 @@ def _is_skipped(run: DdlRun, spec: TableSpec) -> bool:
     key = (run.get_writable_schema(spec.database).name, spec.name)
     is_taken = key in run.catalog.tables or key in run.catalog.views
     if is_taken and not spec.if_not_exists:
-        raise mysql_error(1050, spec.name)
+        raise mysql_error(ER.TABLE_EXISTS_ERROR, spec.name)
     return is_taken
 
 
@@ -142,7 +142,7 @@ async def _commit_new_table(run: DdlRun, table: Table, changes: Sequence[TableCh
     key = (table.database, table.name)
     delta = CatalogDelta(tables={key: table}, triggers=_remove_triggers(run.catalog, [key]), next_table_id=table.id + 1)
     if run.ctx.table_locks:
-        run.ctx.warn("Warning", *extension(1100, "CREATE TABLE under LOCK TABLES"))
+        run.ctx.warn("Warning", *extension(ER.TABLE_NOT_LOCKED, "CREATE TABLE under LOCK TABLES"))
     await run.commit(delta, create_table_statements(table), _list_parents(run, table), changes)
 
 
@@ -169,7 +169,7 @@ async def drop_tables(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Re
     for key in temporary:
         run.ctx.temporary.remove(key)
     for name in missing:
-        ok_with_note(run, 1051, name)
+        ok_with_note(run, ER.BAD_TABLE_ERROR, name)
     return Ok(warnings=len(missing))
 
 
@@ -181,15 +181,15 @@ def _find_tables_to_drop(run: DdlRun, keys: Sequence[Name], if_exists: bool) -> 
         if key[0].lower() in SYSTEM_SCHEMAS:
             run.get_writable_schema(key[0])
         if key in existing:
-            raise mysql_error(1066, key[1])
+            raise mysql_error(ER.NONUNIQ_TABLE, key[1])
         if (table := run.catalog.table(*key)) is None:
             missing.append(".".join(key))
         else:
             existing[key] = table
     if missing and not if_exists:
-        raise mysql_error(1051, ",".join(missing))
+        raise mysql_error(ER.BAD_TABLE_ERROR, ",".join(missing))
     tables = list(existing.values())
-    refuse_referenced(run, run.catalog, tables, 3730)
+    refuse_referenced(run, run.catalog, tables, ER.FK_CANNOT_DROP_PARENT)
     return tables, missing
 
 
@@ -201,9 +201,9 @@ def refuse_referenced(run: DdlRun, catalog: Catalog, removed: Sequence[Table], e
         for child, fk in catalog.referencing.get((table.database, table.name), []):
             if child in removed or (child is table):
                 continue
-            if errno == 3730:
-                raise mysql_error(3730, table.name, fk.name, child.name)
-            raise mysql_error(1701, f"`{child.database}`.`{child.name}`, CONSTRAINT `{fk.name}`")
+            if errno == ER.FK_CANNOT_DROP_PARENT:
+                raise mysql_error(ER.FK_CANNOT_DROP_PARENT, table.name, fk.name, child.name)
+            raise mysql_error(ER.TRUNCATE_ILLEGAL_FK, f"`{child.database}`.`{child.name}`, CONSTRAINT `{fk.name}`")
 
 
 async def truncate_table(run: DdlRun, name: Name) -> Result:
@@ -211,7 +211,7 @@ async def truncate_table(run: DdlRun, name: Name) -> Result:
     if temporary is not None:
         return await truncate_temporary(run, temporary)
     if (key := (run.resolve_schema(name[0]), name[1])) in run.catalog.views:
-        raise mysql_error(1146, *key)
+        raise mysql_error(ER.NO_SUCH_TABLE, *key)
     return await truncate_together(run, [run.get_table(*name)])
 
 
@@ -219,7 +219,7 @@ async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
     """Empty the tables, which may reference each other, in one schema change."""
     async with run.engine.schema.with_table_exclusive(run.ctx, tables):
         catalog = run.catalog
-        refuse_referenced(run, catalog, tables, 1701)
+        refuse_referenced(run, catalog, tables, ER.TRUNCATE_ILLEGAL_FK)
         empty = {
             (table.database, table.name): dataclasses.replace(
                 with_current_keys(table.with_new_storage(table_id)),
@@ -249,17 +249,17 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
             target = (run.get_writable_schema(new[0]).name, check_identifier(new[1]))
             run.get_writable_schema(old[0])
             if target in catalog.tables or target in catalog.views:
-                raise mysql_error(1050, target[1])
+                raise mysql_error(ER.TABLE_EXISTS_ERROR, target[1])
             view = catalog.views.get(source)
             if view is not None and source not in catalog.tables:
                 if target[0] != source[0]:
-                    run.ctx.warn("Warning", *extension(1450, "Moving a view to another database"))
+                    run.ctx.warn("Warning", *extension(ER.FORBID_SCHEMA_CHANGE, "Moving a view to another database"))
                 moved = dataclasses.replace(view, database=target[0], name=target[1])
                 catalog = catalog.apply(CatalogDelta(views={source: None, target: moved}))
                 continue
             table = catalog.tables.get(source)
             if table is None:
-                raise mysql_error(1146, *source)
+                raise mysql_error(ER.NO_SUCH_TABLE, *source)
             catalog = catalog.apply(build_rename_delta(catalog, table, target))
         tables = _find_changes(before.tables, catalog.tables)
         views, triggers = _find_changes(before.views, catalog.views), _find_changes(before.triggers, catalog.triggers)
@@ -300,5 +300,5 @@ def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogD
         (t.database, t.name): dataclasses.replace(t, table=target[1]) for t in catalog.triggers_of.get(source, ())
     }
     if triggers and target[0] != source[0]:
-        raise mysql_error(1435)
+        raise mysql_error(ER.TRG_IN_WRONG_SCHEMA)
     return CatalogDelta(tables=tables, triggers={**_remove_triggers(catalog, [target]), **triggers})

@@ -11,7 +11,7 @@ import duckdb
 
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.rows.temporary_tables import next_temporary_id
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.nodes import TableSpec
@@ -56,9 +56,9 @@ async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
     database = run.get_writable_schema(spec.database)
     key = (database.name, spec.name)
     if key in run.ctx.temporary.tables:
-        return raise_or_note(run, 1050, spec.name, lenient=spec.if_not_exists)
+        return raise_or_note(run, ER.TABLE_EXISTS_ERROR, spec.name, lenient=spec.if_not_exists)
     if spec.foreign_keys:
-        raise mysql_error(1215)
+        raise mysql_error(ER.CANNOT_ADD_FOREIGN)
     substitute_engine(run, spec.options)
     apply_implicit_timestamps(run, spec.columns)
     selected = None
@@ -96,9 +96,9 @@ async def drop_temporary(run: DdlRun, names: Sequence[Name], if_exists: bool) ->
     keys = [(run.resolve_schema(database), name) for database, name in names]
     missing = [f"{database}.{name}" for database, name in keys if (database, name) not in run.ctx.temporary.tables]
     if missing and not if_exists:
-        raise mysql_error(1051, ",".join(missing))
+        raise mysql_error(ER.BAD_TABLE_ERROR, ",".join(missing))
     for missing_name in missing:
-        ok_with_note(run, 1051, missing_name)
+        ok_with_note(run, ER.BAD_TABLE_ERROR, missing_name)
     for key in keys:
         run.ctx.temporary.remove(key)
     return Ok(warnings=len(missing))
@@ -122,10 +122,10 @@ async def alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
     require_primary_key(run, altered.table, spec)
     warn_about_definition(run, spec.options, altered.table, table)
     if altered.new_foreign_keys:
-        raise mysql_error(1215)
+        raise mysql_error(ER.CANNOT_ADD_FOREIGN)
     target = altered.target or key
     if target != key and target in run.ctx.temporary.tables:
-        raise mysql_error(1050, target[1])
+        raise mysql_error(ER.TABLE_EXISTS_ERROR, target[1])
     old = run.ctx.temporary.rows_of(table.id)
     assert old is not None, "a temporary table has rows"
     by_key = await asyncio.to_thread(lambda: [old.rows[key] for key in sorted(old.rows)])

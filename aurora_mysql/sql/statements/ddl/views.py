@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import CatalogDelta, View
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.bind.scope import ResolvedNames
@@ -84,7 +84,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
     check_text(definition)
     tree = parse_one_mysql(definition)
     if tree.find(exp.Into) is not None:
-        raise mysql_error(1350, "INTO")
+        raise mysql_error(ER.VIEW_SELECT_CLAUSE, "INTO")
     _mark_own_tables(tree)
     compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition, defines_view=True))
     return DdlPlan(plan_ctx, lambda run: _create(run, spec))
@@ -105,7 +105,7 @@ def parse_definer(cur: TokenCursor, plan_ctx: PlanContext) -> str:
     elif cur.accept_op("@"):
         host = cur.accept_string() or cur.expect_ident()
     if len(user) > 32 or len(host) > 255:
-        plan_ctx.ctx.warn("Warning", *extension(1470, "A definer whose name no account can have"))
+        plan_ctx.ctx.warn("Warning", *extension(ER.WRONG_STRING_LENGTH, "A definer whose name no account can have"))
     definer = f"{user}@{host}"
     require_definer_privilege(plan_ctx, definer)
     return definer
@@ -152,11 +152,15 @@ async def _create(run: DdlRun, spec: ViewSpec) -> Result:
         key = (database.name, check_identifier(spec.name))
         catalog = run.engine.catalog
         if key in catalog.tables:
-            raise mysql_error(1347, *key, "VIEW") if spec.replace or spec.alter else mysql_error(1050, spec.name)
+            raise (
+                mysql_error(ER.WRONG_OBJECT, *key, "VIEW")
+                if spec.replace or spec.alter
+                else mysql_error(ER.TABLE_EXISTS_ERROR, spec.name)
+            )
         if key in catalog.views and not (spec.replace or spec.alter):
-            raise mysql_error(1050, spec.name)
+            raise mysql_error(ER.TABLE_EXISTS_ERROR, spec.name)
         if spec.alter and key not in catalog.views:
-            raise mysql_error(1146, *key)
+            raise mysql_error(ER.NO_SUCH_TABLE, *key)
         # Use a worker thread, because this definition or that of a nested view may be large.
         view = await asyncio.to_thread(_build_view, run, spec, key)
         await run.commit(CatalogDelta(views={key: view}))
@@ -180,9 +184,9 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
         run.ctx.settings.collation_connection,
     )
     if reads_table(parse_view_definition(view), key, catalog):
-        raise mysql_error(1146, *key)  # a view cannot reference itself
+        raise mysql_error(ER.NO_SUCH_TABLE, *key)  # a view cannot reference itself
     if view.check_option != "NONE" and not is_updatable(view, run.ctx, run.services):
-        raise mysql_error(1368, *key)
+        raise mysql_error(ER.VIEW_NONUPD_CHECK, *key)
     return view
 
 
@@ -190,10 +194,10 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
     """Validate the SELECT. Return the view's column names and the SELECT with its stars expanded."""
     tree = parse_one_mysql(spec.definition)
     if tree.find(exp.Parameter, exp.SessionParameter) is not None:
-        raise mysql_error(1351)
+        raise mysql_error(ER.VIEW_SELECT_VARIABLE)
     for node in tree.find_all(exp.Table):
         if (node.db or run.database, node.name) in run.ctx.temporary.tables:
-            raise mysql_error(1352, node.name)
+            raise mysql_error(ER.VIEW_SELECT_TMPTABLE, node.name)
     inner = dataclasses.replace(run.make_context(run.engine.catalog, spec.definition), defines_view=True)
     selects, resolved = _list_outer_selects(tree), ResolvedNames()
     result_names = [c.name for c in describe_query(tree, inner, names=resolved)]
@@ -334,13 +338,13 @@ async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) 
                 check_system_definer(catalog, run.ctx, catalog.views[key].definer)
                 views[key] = None
             elif key in catalog.tables:
-                raise mysql_error(1347, *key, "VIEW")
+                raise mysql_error(ER.WRONG_OBJECT, *key, "VIEW")
             else:
                 missing.append(".".join(key))
         if missing and not if_exists:
-            raise mysql_error(1051, ",".join(missing))
+            raise mysql_error(ER.BAD_TABLE_ERROR, ",".join(missing))
         for missing_name in missing:
-            ok_with_note(run, 1051, missing_name)
+            ok_with_note(run, ER.BAD_TABLE_ERROR, missing_name)
         if views:
             await run.commit(CatalogDelta(views=views))
     return Ok(warnings=len(missing))

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
 from aurora_mysql.sql.bind.index_hints import unknown_key
 from aurora_mysql.sql.bind.optimizer_hints import resolve_hints
@@ -112,7 +112,7 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
             set_insert_codecs(plan, plan_ctx.settings.character_set_connection)
         return plan
     if statement.type not in QUERY_TYPES:
-        raise mysql_error(1064, statement.text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     apply_select_limit(tree, plan_ctx)
     unwrap(tree).meta[RETURNED] = not plan_ctx.stores_values
     return plan_select(tree, plan_ctx)
@@ -131,7 +131,7 @@ def plan_explanation(statement: Statement, plan_ctx: PlanContext) -> Plan:
     if len(words) <= at or words[at] not in PARAMETERIZED_STATEMENTS:
         return plan_describe(TokenCursor.from_sql(statement.text), plan_ctx)
     if form not in ("TRADITIONAL", "TREE", "JSON"):
-        raise mysql_error(1791, form)
+        raise mysql_error(ER.UNKNOWN_EXPLAIN_FORMAT, form)
     inner = split(join_with_hints(statement.tokens[at:]))[0]
     shape = parameterize(inner)
     plan_ctx.params = shape.params

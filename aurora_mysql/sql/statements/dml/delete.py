@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import clear_in_slices
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import read_batches
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import Target, bind_target_rows
 from aurora_mysql.sql.bound_tree.tree import Run
@@ -111,14 +111,18 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     tables = WriteTables(ast, plan_ctx)
     source, names = tables.source, [node.name for node in tables.deleted] or None
     if not is_write_source(source):
-        raise mysql_error(1288, source.alias, "DELETE") if source.alias else unsupported("DELETE from this source")
+        raise (
+            mysql_error(ER.NON_UPDATABLE_TABLE, source.alias, "DELETE")
+            if source.alias
+            else unsupported("DELETE from this source")
+        )
     effects = Effects.try_find(ast, plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
     limit = ast.args.get("limit")
     if names is None and not joins:
         if not tables.stored:
-            raise mysql_error(1288, source.alias_or_name, "DELETE")
+            raise mysql_error(ER.NON_UPDATABLE_TABLE, source.alias_or_name, "DELETE")
         resolve_table(tables.stored[0], plan_ctx)
         names = [source.alias_or_name]
     shared, exclusive = Lock("S", at_read_committed=True), Lock("X", at_read_committed=True, is_required=True)

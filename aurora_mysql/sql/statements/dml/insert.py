@@ -14,7 +14,7 @@ from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import WriteInput, collect_rows, read_batches
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
 from aurora_mysql.sql.bind.written_columns import bind_inserted_columns, bind_written_column
@@ -68,7 +68,7 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             plan.targets = []
         for number, row in enumerate(rows, start=1):
             if len(row) != len(plan.targets):
-                raise mysql_error(1136, number)
+                raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, number)
         rows = [[_adapt_to_column(*pair) for pair in zip(row, plan.targets, strict=True)] for row in rows]
         plan.sample = ast.meta.get(SAMPLE)
         plan.rows = [[_compile_value(node, table, plan_ctx) for node in row] for row in rows]
@@ -83,11 +83,11 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             proposed.set_extra_types(plan.query.columns or [])
             plan.extra_columns = proposed.extra_count
         if plan.query.columns is not None and len(plan.query.columns) != len(columns) + plan.extra_columns:
-            raise mysql_error(1136, 1)
+            raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, 1)
         for column in columns:
             plan.writer.refuse_generated(column)
     else:
-        raise mysql_error(1064, "", 1)
+        raise mysql_error(ER.PARSE_ERROR, "", 1)
     if conflict is not None:
         both = proposed.build_input_table()
         plan.update = [
@@ -249,4 +249,4 @@ class InsertPlan:
 
 
 async def _warn_of_generated(column: Column, table: Table, given: Row, row: Row, run: Run) -> None:
-    run.ctx.warn("Warning", 3105, build_generated_error(column, table).message)
+    run.ctx.warn("Warning", ER.NON_DEFAULT_VALUE_FOR_GENERATED_COLUMN, build_generated_error(column, table).message)

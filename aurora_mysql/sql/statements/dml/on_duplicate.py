@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.write_names import Names, Relation, find_values_argument, is_column_name, is_default_call
 from aurora_mysql.sql.bind.written_columns import bind_assigned_column, bind_written_column
 from aurora_mysql.sql.context.plan import PlanContext
@@ -69,7 +69,7 @@ class ProposedRow:
         self._extra_columns: list[Column] = []
         conflict, alias = insert.args["conflict"], target.alias_or_name
         if insert.meta.get("row_alias") == alias:
-            plan_ctx.warn_extension(mysql_error(1066, alias))
+            plan_ctx.warn_extension(mysql_error(ER.NONUNIQ_TABLE, alias))
         nodes = [node for item in conflict.expressions for node in item.expression.walk(prune=find_values_argument)]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
         if columns and (insert.meta.get("row_alias") or _find_readable_source(insert)):
@@ -105,7 +105,7 @@ class ProposedRow:
                 self._read_proposed(node, found.column.name if found and found.column else node.name)
             elif relation is existing:
                 if not node.table and any(source.find(node.name) for source in sources):
-                    plan_ctx.warn_extension(mysql_error(1052, node.name, "field list"))
+                    plan_ctx.warn_extension(mysql_error(ER.NON_UNIQ_ERROR, node.name, "field list"))
             elif select is not None and _keeps_distinct_rows(select, node):
                 self._read_selected(node.parent if is_default_call(node.parent) else node)
 

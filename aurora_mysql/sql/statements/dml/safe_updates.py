@@ -7,7 +7,7 @@ from itertools import chain
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import TargetRows
 from aurora_mysql.sql.bound_tree.tree import TableSource
@@ -27,7 +27,7 @@ def check_safe_join(ast: exp.Expression, rows: TargetRows) -> None:
         loops = [loop for source, loop in plan.loops.list_reads() if plan.roots[source].alias in aliases]
         if all(_has_indexed_condition(loop, planner) for loop in loops):
             return
-    raise mysql_error(1175)
+    raise mysql_error(ER.UPDATE_WITHOUT_KEY_IN_SAFE_MODE)
 
 
 def _has_indexed_condition(loop: Loop, planner: AccessPlanner) -> bool:
@@ -57,7 +57,7 @@ def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     if limit is not None:
         return
     if where is None:
-        raise mysql_error(1175)
+        raise mysql_error(ER.UPDATE_WITHOUT_KEY_IN_SAFE_MODE)
     leading = _list_leading_columns(resolve_table(source, plan_ctx))
     if not any(column.name.lower() in leading for column in where.find_all(exp.Column)):
-        raise mysql_error(1175)
+        raise mysql_error(ER.UPDATE_WITHOUT_KEY_IN_SAFE_MODE)

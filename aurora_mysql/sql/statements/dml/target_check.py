@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
@@ -40,7 +40,7 @@ def refuse_read_target(tree: exp.Expression, plan_ctx: PlanContext) -> None:
         changed = [table.name for table in tree.args.get("tables") or [tree.this]]
     for name in changed:
         if name in top_level and (top_level[name].db or plan_ctx.database, top_level[name].name) in read:
-            raise mysql_error(1093, name)
+            raise mysql_error(ER.UPDATE_TABLE_USED, name)
 
 
 def is_read_by_subquery(table: exp.Table) -> bool:
@@ -61,11 +61,11 @@ def check_deleted_names(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     tables = WriteTables(tree, plan_ctx)
     for target in tables.deleted:
         node, database = tables.find_deleted(target), target.text("db") or plan_ctx.database
-        error = mysql_error(1109, target.name, "MULTI DELETE") if database else mysql_error(1046)
+        error = mysql_error(ER.UNKNOWN_TABLE, target.name, "MULTI DELETE") if database else mysql_error(ER.NO_DB_ERROR)
         if node is None:
             named = tables.list_named(target.name)
             homes = [plan_ctx.database if one.alias else tables.get_database(one) for one in named]
-            raise mysql_error(1066, target.name) if database and homes.count(database) > 1 else error
+            raise mysql_error(ER.NONUNIQ_TABLE, target.name) if database and homes.count(database) > 1 else error
         if not tables.is_stored(node):
             continue
         is_elsewhere = tables.get_database(node) != database
@@ -81,5 +81,5 @@ def unqualify_inserted_columns(tree: exp.Expression, plan_ctx: PlanContext) -> N
         if isinstance(name, exp.Column):
             target = tree.this.this
             if name.table != target.name or name.db not in ("", target.db or plan_ctx.database):
-                raise mysql_error(1054, ".".join(part.name for part in name.parts), "field list")
+                raise mysql_error(ER.BAD_FIELD_ERROR, ".".join(part.name for part in name.parts), "field list")
             name.replace(name.this)

@@ -16,7 +16,7 @@ from aurora_mysql.engine.time_slice import clear_in_slices
 from aurora_mysql.engine.transaction.locking import has_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
@@ -197,7 +197,11 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     """
     source = ast.this
     if not is_write_source(source):
-        raise mysql_error(1288, source.alias, "UPDATE") if source.alias else unsupported("UPDATE of this target")
+        raise (
+            mysql_error(ER.NON_UPDATABLE_TABLE, source.alias, "UPDATE")
+            if source.alias
+            else unsupported("UPDATE of this target")
+        )
     extras: list[exp.Expression] = []
     effects = add_trigger_effects(ast, Effects.try_find(ast, plan_ctx), plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
@@ -207,7 +211,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     found = {node.alias_or_name: (node, lookup_relation(node, plan_ctx.database, plan_ctx)) for node in stored}
     tables = {alias: resolve_table(node, plan_ctx) for alias, (node, one) in found.items() if not isinstance(one, View)}
     if not tables:
-        raise mysql_error(1288, source.alias_or_name, "UPDATE")
+        raise mysql_error(ER.NON_UPDATABLE_TABLE, source.alias_or_name, "UPDATE")
     derived = {node.alias_or_name.lower() for node in nodes} - {name.lower() for name in tables}
     single = not joins and source.args.get("partition") is None
     targets: dict[str, _Target] = {}
@@ -216,7 +220,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     reads_assigned = False
     for item in earlier.items:
         if item.this.text("table").lower() in derived:
-            raise mysql_error(1288, item.this.text("table"), "UPDATE")
+            raise mysql_error(ER.NON_UPDATABLE_TABLE, item.this.text("table"), "UPDATE")
         alias, column = bind_assigned_column(item.this, tables)
         table = tables[alias]
         if alias not in targets:
@@ -257,7 +261,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     plan_ctx.stores_values = True
     order, limit = ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
-        raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
+        raise mysql_error(ER.WRONG_USAGE, "UPDATE", "LIMIT" if order is None else "ORDER BY")
     mode: LockMode = "U" if all(map(_keeps_keys, targets.values())) else "X"
     # At READ COMMITTED, only the subqueries of a single-table UPDATE are consistent reads.
     shared = Lock("S", at_read_committed=bool(joins))

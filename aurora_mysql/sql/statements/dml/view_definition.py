@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Catalog, Table, View
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
 from aurora_mysql.sql.bind.write_names import Names, RelationColumn, substitute
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
@@ -67,11 +67,11 @@ class FlattenedView:
         """Return the base column behind a column of the view. Raises 1054, or 1348 if the column is computed."""
         column = self.columns.get(name.lower())
         if column is None:
-            raise mysql_error(1054, name, "field list")
+            raise mysql_error(ER.BAD_FIELD_ERROR, name, "field list")
         while isinstance(column, exp.Collate | exp.Paren):
             column = column.this
         if not isinstance(column, exp.Column):
-            raise mysql_error(1348, name)
+            raise mysql_error(ER.NONUPDATEABLE_COLUMN, name)
         return column.copy()
 
 
@@ -222,7 +222,7 @@ def _merge_clauses(flat: FlattenedView, select: exp.Select, parts: list[Flattene
     view, names = flat.views[0][0], Names(select, plan_ctx)
     entries = names.add_query(select)
     if len(entries) != len(view.columns):
-        raise mysql_error(1356, view.database, view.name)
+        raise mysql_error(ER.VIEW_INVALID, view.database, view.name)
     by_relation = dict(zip(map(id, names.relations), parts, strict=True))
 
     def expand(column: RelationColumn) -> exp.Expression:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table, View
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.write_names import (
     Names,
     Reference,
@@ -69,7 +69,9 @@ def _warn_about_read_target(tree: exp.Expression, reads: set[tuple[str, str]], p
     tables = WriteTables(tree, plan_ctx)
     written = [*(tables.find_owner(item.this) for item in tree.expressions), *map(tables.find_deleted, tables.deleted)]
     if any(node and (node.text("db") or plan_ctx.database, node.name) in reads for node in written or tables.stored):
-        plan_ctx.hint_warnings += (extension(1443, "Changing a table that a subquery reads, by means of a view,"),)
+        plan_ctx.hint_warnings += (
+            extension(ER.VIEW_PREVENT_UPDATE, "Changing a table that a subquery reads, by means of a view,"),
+        )
 
 
 def add_view_checks(plan: Plan, changed: list[FlattenedView], plan_ctx: PlanContext) -> None:
@@ -104,9 +106,9 @@ def _find_written_table(flat: FlattenedView, assigned: list[exp.Column]) -> exp.
     """Return the base table that has all the `assigned` columns. Raises 1288, 1393."""
     aliases = {column.table for column in assigned}
     if flat.is_join and len(aliases) != 1:
-        raise mysql_error(1393, flat.name)
+        raise mysql_error(ER.VIEW_MULTIUPDATE, flat.name)
     if any(node.alias in aliases for node in flat.read_only):
-        raise mysql_error(1288, aliases.pop().rstrip("#"), "UPDATE")
+        raise mysql_error(ER.NON_UPDATABLE_TABLE, aliases.pop().rstrip("#"), "UPDATE")
     return next(table for table in flat.tables if aliases <= {table.alias})
 
 
@@ -117,7 +119,7 @@ def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flatten
     names = Names(tree, plan_ctx)
     relation = names.add_table(target)
     if (flat := flatten_view(view, _list_aliases(tree), plan_ctx)) is None or flat.read_only:
-        raise mysql_error(1471, target.alias_or_name, "INSERT")
+        raise mysql_error(ER.NON_INSERTABLE_TABLE, target.alias_or_name, "INSERT")
     if flat.is_join:
         _check_join_insert(tree, flat)
     source = tree.expression
@@ -125,7 +127,7 @@ def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flatten
     inserted = [node.name for node in listed] or ([] if rows and not any(rows) else list(view.columns))
     columns = list(map(flat.get_assignable, inserted))
     if len(set(columns)) < len({name.lower() for name in inserted}):
-        raise mysql_error(1471, target.alias_or_name, "INSERT")
+        raise mysql_error(ER.NON_INSERTABLE_TABLE, target.alias_or_name, "INSERT")
     updated = tree.args["conflict"].expressions if tree.args.get("conflict") else []
     table = _find_written_table(flat, columns + [flat.get_assignable(item.this.name) for item in updated])
     values = [value for row in rows for value in row if value.find(exp.Column)]
@@ -151,9 +153,9 @@ def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flatten
 
 def _check_join_insert(tree: exp.Expression, flat: FlattenedView) -> None:
     if not isinstance(tree.this, exp.Schema):
-        raise mysql_error(1394, flat.name)
+        raise mysql_error(ER.VIEW_NO_INSERT_FIELD_LIST, flat.name)
     if tree.meta.get("replace"):
-        raise mysql_error(1395, flat.name)
+        raise mysql_error(ER.VIEW_DELETE_MERGE_VIEW, flat.name)
     if any(owner.check_option != "NONE" for owner, _ in flat.checks):
         raise unsupported("INSERT into a view that joins WITH CHECK OPTION")
 
@@ -194,7 +196,7 @@ def _rewrite_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> li
     for alias in (node.alias_or_name for node in tables.nodes):
         if alias in targets and alias not in plain:
             if alias not in views or (flat := flatten_view(views[alias], taken, plan_ctx)) is None:
-                raise mysql_error(1288, alias, tree.key.upper())
+                raise mysql_error(ER.NON_UPDATABLE_TABLE, alias, tree.key.upper())
             if flat.is_join:
                 items = [item for item, target in zip(tree.expressions, targets, strict=False) if target == alias]
                 _prepare_join_update(tree, flat, items)
@@ -220,7 +222,7 @@ def _may_change_others(tree: exp.Expression, tables: WriteTables, plain: set[str
 def _add_alias(name: exp.Column, names: Names) -> str:
     """Qualify an assigned column with the alias of its table, and return that. Raises 1052, 1054."""
     if (column := names.look_up(name)) is None:
-        raise mysql_error(1054, name.sql(dialect="mysql").replace("`", ""), "field list")
+        raise mysql_error(ER.BAD_FIELD_ERROR, name.sql(dialect="mysql").replace("`", ""), "field list")
     point_to_alias(name, qualify(column).table)
     return name.table
 
@@ -228,11 +230,11 @@ def _add_alias(name: exp.Column, names: Names) -> str:
 def _prepare_join_update(tree: exp.Expression, flat: FlattenedView, items: list[exp.Expression]) -> None:
     """Check that the SET `items` may change a join view, and pass the view's CHECK OPTIONs to the planner."""
     if isinstance(tree, exp.Delete):
-        raise mysql_error(1395, flat.name)
+        raise mysql_error(ER.VIEW_DELETE_MERGE_VIEW, flat.name)
     if any(join.side for join in list_joins(tree.this)):
         raise unsupported("UPDATE of a join view in an outer join")
     if tree.args.get("order") or tree.args.get("limit"):
-        raise mysql_error(1221, "UPDATE", "ORDER BY" if tree.args.get("order") else "LIMIT")
+        raise mysql_error(ER.WRONG_USAGE, "UPDATE", "ORDER BY" if tree.args.get("order") else "LIMIT")
     _find_written_table(flat, [flat.get_assignable(item.this.name) for item in items])
     checks = [(f"{view.database}.{view.name}", condition) for view, condition in flat.checks]
     tree.meta["view_checks"] = [*tree.meta.get("view_checks", ()), *checks]

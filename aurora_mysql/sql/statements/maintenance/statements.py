@@ -6,7 +6,7 @@ from aurora_mysql.catalog.duckdb_schema import has_old_keys
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
 from aurora_mysql.engine.verify import find_mismatched_keys
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.services import InstanceServices
@@ -31,9 +31,13 @@ def _describe_missing(services: InstanceServices, keyword: str, database: str, n
     """Return the type and text of the messages about a name that does not refer to a table."""
     catalog = services.engine.catalog
     if database not in catalog.databases and database not in services.system_tables.by_database:
-        return [("Error", mysql_error(1049, database).message), ("error", "Corrupt")]
+        return [("Error", mysql_error(ER.BAD_DB_ERROR, database).message), ("error", "Corrupt")]
     is_view = keyword != "CHECK" and (database, name) in catalog.views
-    error = mysql_error(1347, database, name, "BASE TABLE") if is_view else mysql_error(1146, database, name)
+    error = (
+        mysql_error(ER.WRONG_OBJECT, database, name, "BASE TABLE")
+        if is_view
+        else mysql_error(ER.NO_SUCH_TABLE, database, name)
+    )
     return [("Error", error.message), ("status", "Operation failed")]
 
 
@@ -74,16 +78,16 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         for database, table in names:
             schema = database or ctx.database
             if not schema:
-                raise mysql_error(1046)
+                raise mysql_error(ER.NO_DB_ERROR)
             full, op = f"{schema}.{table}", keyword.lower()
             definition = ctx.overlay_temporary_tables(plan_ctx.engine.catalog).table(schema, table)
             if definition is None:
                 rows += [(full, op, *row) for row in _describe_missing(plan_ctx.services, keyword, schema, table)]
             elif ctx.table_locks and not definition.temporary and (schema, table) not in ctx.table_locks:
-                rows.append((full, op, "Error", mysql_error(1100, table).message))
+                rows.append((full, op, "Error", mysql_error(ER.TABLE_NOT_LOCKED, table).message))
                 rows.append((full, op, "status", "Operation failed"))
             elif definition.id in plan_ctx.engine.crashed:
-                rows.append((full, op, "Error", mysql_error(1194, table).message))
+                rows.append((full, op, "Error", mysql_error(ER.CRASHED_ON_USAGE, table).message))
                 rows.append((full, op, "error", "Corrupt"))
             elif compares and (findings := await _check_rows(plan_ctx, ctx, definition)):
                 rows += [(full, op, "Error", finding) for finding in findings]

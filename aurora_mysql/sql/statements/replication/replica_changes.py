@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.context.replica_control import (
     FIRST_OFFSET,
     Failure,
@@ -36,12 +36,12 @@ def change_source(state: ReplicaState, options: Mapping[str, Any]) -> ReplicaSta
     """Apply `options`, which are fields of `SourceSettings`, `log_file` and `log_pos`. Raises 1210 or 1776."""
     for name, value in options.items():
         if not _is_valid(name, value):
-            raise mysql_error(1210, "SOURCE_" + name.removesuffix("_s").upper())
+            raise mysql_error(ER.WRONG_ARGUMENTS, "SOURCE_" + name.removesuffix("_s").upper())
     fields = dict(options)
     file, offset = fields.pop("log_file", None), fields.pop("log_pos", None)
     source, position = replace(state.source, **fields), state.position
     if source.auto_position and (file, offset) != (None, None):
-        raise mysql_error(1776)
+        raise mysql_error(ER.BAD_REPLICA_AUTO_POSITION)
     if file is not None or (source.host, source.port) != (state.source.host, state.source.port):
         position = replace(position, file=file or "", offset=FIRST_OFFSET, skipped="")
     if offset is not None:

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, ReplicaState, Until
 from aurora_mysql.sql.context.session import SessionContext
@@ -22,14 +22,14 @@ from aurora_mysql.sql.statements.replication.replica_changes import change_sourc
 from aurora_mysql.util.redaction import SECRET
 
 _MAX_MATERIAL_CHARS = 1 << 20
-_SOURCE_READ_ERRORS = (1236, 13114)
+_SOURCE_READ_ERRORS = (ER.SOURCE_FATAL_ERROR_READING_BINLOG, ER.SERVER_SOURCE_FATAL_ERROR_READING_BINLOG)
 #: A procedure's body takes the control, the session and the arguments by name.
 _Body = Callable[..., Awaitable[None]]
 
 
 def _build_signal(message: str) -> MySQLError:
     """Return error 1644, which a stored procedure's SIGNAL raises."""
-    return MySQLError(1644, "45000", message)
+    return MySQLError(ER.SIGNAL_EXCEPTION, "45000", message)
 
 
 async def _set_source(control: ReplicaControl, ctx: SessionContext, **options: int | str) -> None:
@@ -44,7 +44,7 @@ async def _reset(control: ReplicaControl, ctx: SessionContext) -> None:
 
 async def _start(control: ReplicaControl, ctx: SessionContext, **until: Any) -> None:
     if "" in until.values():
-        raise mysql_error(1277)
+        raise mysql_error(ER.BAD_REPLICA_UNTIL_COND)
     await control.start_replication(ctx, Until(**until))
 
 
@@ -115,7 +115,7 @@ _DEFINITIONS: dict[str, tuple[_Body, Sequence[str]]] = {
 
 def _plan_call(name: str, body: _Body, parameters: Sequence[str], arguments: list[str], plan_ctx: PlanContext) -> Plan:
     async def read_argument(ctx: SessionContext, parameter: str, text: str) -> int | str:
-        invalid = mysql_error(1210, f"mysql.{name} ({parameter})")
+        invalid = mysql_error(ER.WRONG_ARGUMENTS, f"mysql.{name} ({parameter})")
         try:
             value = await evaluate(text, plan_ctx.services, ctx)
             if value is None:
@@ -125,7 +125,7 @@ def _plan_call(name: str, body: _Body, parameters: Sequence[str], arguments: lis
             return int(value) if parameter in _INTEGERS else to_text(value)
         except (MySQLError, ValueError, TypeError):
             # The original message may quote a password that lacks its quotes. Digests omit only syntax errors.
-            raise (mysql_error(1064, SECRET, 1) if parameter == "password" else invalid) from None
+            raise (mysql_error(ER.PARSE_ERROR, SECRET, 1) if parameter == "password" else invalid) from None
 
     async def call(ctx: SessionContext) -> None:
         values = {key: await read_argument(ctx, key, text) for key, text in zip(parameters, arguments, strict=True)}

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, Until
 from aurora_mysql.sql.context.session import SessionContext
@@ -91,7 +91,7 @@ def _parse_options(cur: TokenCursor) -> dict[str, Any]:
 
 def _parse_end(cur: TokenCursor) -> None:
     if cur.accept_word("FOR", "CHANNEL") and (channel := cur.expect_string()):
-        raise mysql_error(3074, channel)
+        raise mysql_error(ER.REPLICA_CHANNEL_DOES_NOT_EXIST, channel)
     cur.expect_end()
 
 
@@ -116,7 +116,7 @@ def _parse_table(cur: TokenCursor) -> str:
 def _parse_pattern(cur: TokenCursor) -> str:
     pattern = cur.expect_string()
     if "." not in pattern:
-        raise mysql_error(3067)
+        raise mysql_error(ER.INVALID_RPL_WILD_TABLE_FILTER_PATTERN)
     return pattern
 
 
@@ -159,11 +159,11 @@ def _parse_until(cur: TokenCursor) -> Until:
     if kind := cur.accept_any("SQL_BEFORE_GTIDS", "SQL_AFTER_GTIDS", "MASTER_GTID_POS"):
         cur.expect_op("=")
         if not (gtids := cur.expect_string().strip()):
-            raise mysql_error(1277)
+            raise mysql_error(ER.BAD_REPLICA_UNTIL_COND)
         return Until(before_gtids=gtids) if kind == "SQL_BEFORE_GTIDS" else Until(after_gtids=gtids)
     options = _parse_options(cur)
     if options.keys() != {"log_file", "log_pos"} or not options["log_file"]:
-        raise mysql_error(1277)
+        raise mysql_error(ER.BAD_REPLICA_UNTIL_COND)
     return Until(options["log_file"], options["log_pos"])
 
 
@@ -184,7 +184,11 @@ def plan_stop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def stop(control: ReplicaControl, ctx: SessionContext) -> None:
         await control.stop_replication(ctx)
         if len(threads) == 1:
-            ctx.warn("Warning", 1235, "Both replication threads are stopped, because this server has no relay log")
+            ctx.warn(
+                "Warning",
+                ER.NOT_SUPPORTED_YET,
+                "Both replication threads are stopped, because this server has no relay log",
+            )
 
     return _plan_action(plan_ctx, stop)
 

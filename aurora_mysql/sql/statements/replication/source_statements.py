@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -47,7 +47,7 @@ def plan_show_files(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     async def run(ctx: SessionContext) -> Result:
         if (binlog := plan_ctx.services.active_binlog) is None:
-            raise mysql_error(1381)
+            raise mysql_error(ER.NO_BINARY_LOGGING)
         status = await binlog.read_status(ctx)
         return ResultSet(columns, [(*file, "Yes" if status.is_encrypted else "No") for file in status.files])
 
@@ -109,12 +109,12 @@ def plan_purge(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     async def run(ctx: SessionContext) -> None:
         if not services.engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         before_s = 0
         if to_file is None:
             before_s = await evaluate(f"UNIX_TIMESTAMP(CAST({before}\nAS DATETIME(6)))", services, ctx)
             if before_s is None:
-                raise mysql_error(1210, "PURGE LOGS BEFORE")
+                raise mysql_error(ER.WRONG_ARGUMENTS, "PURGE LOGS BEFORE")
         if (binlog := services.active_binlog) is not None:
             await binlog.purge(ctx, to_file=to_file, before_us=int(before_s * 1_000_000))
 

@@ -8,7 +8,7 @@ from aurora_mysql.catalog.model import ForeignKey, Index, Table
 from aurora_mysql.catalog.values.converters import converter, render_key
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
@@ -59,7 +59,7 @@ async def check(writer: TableWriter, number: int, row: Row, ctx: SessionContext,
 
 def build_duplicate_error(parent: Table, parent_row: Row, child: Table, index: Index, row: Row) -> CascadeViolation:
     record = render_key([parent_row[at] for at in parent.key_positions])
-    error = mysql_error(1761, parent.name, record, child.name, index.name)
+    error = mysql_error(ER.FOREIGN_DUPLICATE_KEY_WITH_CHILD_INFO, parent.name, record, child.name, index.name)
     return _build_violation(error, child, row, "unique", index.name)
 
 

@@ -20,6 +20,7 @@ from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import ER
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -78,7 +79,7 @@ class TableDescription:
             "auto_increment": auto,
             "unique": list(map(self._describe_unique, writer.claimed)),
             "checks": [
-                {"condition": condition.describe(self._programs), "accepts_null": errno != 1369}
+                {"condition": condition.describe(self._programs), "accepts_null": errno != ER.VIEW_CHECK_FAILED}
                 for _, errno, condition in writer.checks
             ],
             "parents": [

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.postponed_key import PostponedKey
@@ -64,8 +64,8 @@ def build_orphan_error(catalog: Catalog, ctx: SessionContext, child: Table, fk: 
     """Build error 1452 or 1216 for a `row` of `child` that has no parent."""
     parents = [(key.ref_database, key.ref_table) for key in child.foreign_keys]
     if not _may_see(catalog, ctx, parents):
-        return mysql_error(1216)
-    return _build_error(1452, child, fk, _get_values(child, fk.columns, row))
+        return mysql_error(ER.NO_REFERENCED_ROW)
+    return _build_error(ER.NO_REFERENCED_ROW_2, child, fk, _get_values(child, fk.columns, row))
 
 
 def build_referenced_error(
@@ -81,8 +81,8 @@ def build_referenced_error(
     """Build error 1451 or 1217 for a `row` of `parent` that `child` references."""
     children = catalog.referencing.get((fk.ref_database, fk.ref_table), ())
     if not _may_see(catalog, ctx, [(other.database, other.name) for other, _ in children]):
-        return mysql_error(1217)
-    error = _build_error(1451, child, fk, _get_values(parent, fk.ref_columns, row))
+        return mysql_error(ER.ROW_IS_REFERENCED)
+    error = _build_error(ER.ROW_IS_REFERENCED_2, child, fk, _get_values(parent, fk.ref_columns, row))
     error.is_too_deep = is_too_deep
     return error
 
@@ -97,8 +97,8 @@ def postpone(ctx: SessionContext, child: Table, fk: ForeignKey, table: Table, ro
 def build_postponed_error(catalog: Catalog, ctx: SessionContext, violation: PostponedKey) -> MySQLError:
     child, fk, values, is_orphan = violation
     if not _may_see(catalog, ctx, [(fk.ref_database, fk.ref_table) if is_orphan else (child.database, child.name)]):
-        return mysql_error(1216 if is_orphan else 1217)
-    return _build_error(1452 if is_orphan else 1451, child, fk, values)
+        return mysql_error(ER.NO_REFERENCED_ROW if is_orphan else ER.ROW_IS_REFERENCED)
+    return _build_error(ER.NO_REFERENCED_ROW_2 if is_orphan else ER.ROW_IS_REFERENCED_2, child, fk, values)
 
 
 def _may_see(catalog: Catalog, ctx: SessionContext, tables: Iterable[tuple[str, str]]) -> bool:

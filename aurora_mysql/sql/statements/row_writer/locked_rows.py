@@ -25,7 +25,7 @@ from aurora_mysql.engine.transaction.locking import (
 from aurora_mysql.engine.transaction.queries import query_for_write, query_stream
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, WriteInput, collect_rows, read_batches
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
@@ -73,7 +73,7 @@ async def find_and_lock_rows(
             )
             rows = await calls.run_until_resolved(params, find)
         except duckdb.InterruptException:
-            raise mysql_error(1317) from None
+            raise mysql_error(ER.QUERY_INTERRUPTED) from None
         except duckdb.Error as error:
             raise map_duckdb_error(error) from None
         if isinstance(rows, list):
@@ -89,7 +89,7 @@ async def find_and_lock_rows(
                 continue
         if not unlocked or await _verify_all(unlocked, rows, tx, mode):
             return rows
-    raise mysql_error(1205)
+    raise mysql_error(ER.LOCK_WAIT_TIMEOUT)
 
 
 async def _query_rows(

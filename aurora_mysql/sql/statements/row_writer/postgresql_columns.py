@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from aurora_mysql.catalog.model import Catalog, Column, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick
 
@@ -40,4 +40,6 @@ def refuse_unchecked(columns: Iterable[Column]) -> None:
         kind = declared.base_name.partition("(")[0]
         is_domain = declared.base_name not in (declared.type_name, "enum")
         if is_domain or declared.base_name.endswith("]") or not (kind in _WRITABLE or kind.startswith("timestamp ")):
-            raise mysql_error(1235, f"writing the column {column.name} of PostgreSQL type {declared.type_name}")
+            raise mysql_error(
+                ER.NOT_SUPPORTED_YET, f"writing the column {column.name} of PostgreSQL type {declared.type_name}"
+            )

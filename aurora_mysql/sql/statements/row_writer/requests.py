@@ -22,7 +22,7 @@ from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
@@ -510,4 +510,4 @@ class RowWriter:
         )
 
     async def _on_refuse_outside_view(self, _: TableWriter, number: int) -> NoReturn:
-        raise mysql_error(1369, self.plan.view_checks[number][0])
+        raise mysql_error(ER.VIEW_CHECK_FAILED, self.plan.view_checks[number][0])

@@ -9,7 +9,7 @@ from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.transaction.locking import try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import check_counters
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, Value
 from aurora_mysql.sql.statements.row_writer.batched_lookups import MIN_ROWS
@@ -101,7 +101,7 @@ class RowInserter(RowWriter):
         return [(first,)]
 
     async def _on_report_huge_id(self, _: TableWriter, value: float) -> None:
-        error = mysql_error(1292, "INTEGER", format_double(value))
+        error = mysql_error(ER.TRUNCATED_WRONG_VALUE, "INTEGER", format_double(value))
         if self.ctx.settings.strict and not self.plan.ignore:
             raise error
         self.ctx.warn("Warning", error.errno, error.message)

@@ -19,7 +19,7 @@ from aurora_mysql.core.programs import writes
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, ProgramError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
@@ -39,7 +39,22 @@ from aurora_mysql.sql.statements.row_writer.postgresql_columns import list_condi
 from aurora_mysql.sql.type_rules.truth import is_true
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
-IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1423, 1451, 1452, 1526, 1748, 3819))
+IGNORABLE = frozenset(
+    (
+        ER.BAD_NULL_ERROR,
+        ER.DUP_ENTRY,
+        ER.NO_REFERENCED_ROW,
+        ER.ROW_IS_REFERENCED,
+        ER.NO_DEFAULT_FOR_FIELD,
+        ER.VIEW_CHECK_FAILED,
+        ER.NO_DEFAULT_FOR_VIEW_FIELD,
+        ER.ROW_IS_REFERENCED_2,
+        ER.NO_REFERENCED_ROW_2,
+        ER.NO_PARTITION_FOR_GIVEN_VALUE,
+        ER.ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET,
+        ER.CHECK_CONSTRAINT_VIOLATED,
+    )
+)
 
 
 def is_ignorable(error: MySQLError) -> bool:
@@ -95,13 +110,17 @@ class TableWriter:
             return RowExpression(node if column is None else for_column(node, column, table), table, plan_ctx)
 
         self.checks += [
-            (one.name, 3819, compile_stored(one.expression)) for one in table.checks_by_name if one.enforced
+            (one.name, ER.CHECK_CONSTRAINT_VIOLATED, compile_stored(one.expression))
+            for one in table.checks_by_name
+            if one.enforced
         ]
         if self.checks_postgresql_types:
             conditions = list_conditions(table, plan_ctx.catalog)
-            self.checks += [(name, 3819, compile_stored(condition)) for name, condition in conditions]
+            self.checks += [
+                (name, ER.CHECK_CONSTRAINT_VIOLATED, compile_stored(condition)) for name, condition in conditions
+            ]
         if table.partitioning is not None and (rule := table.partitioning.row_condition()) is not None:
-            self.checks.append(("from column_list", 1526, compile_stored(rule)))
+            self.checks.append(("from column_list", ER.NO_PARTITION_FOR_GIVEN_VALUE, compile_stored(rule)))
             if "COLUMNS" not in table.partitioning.method:
                 self.partition_value = compile_stored(table.partitioning.expression)
         self.generated += [
@@ -176,7 +195,11 @@ class TableWriter:
             return 0
         if not self.is_required(column):
             return column.type.values[0] if column.type.name == "enum" and not column.nullable else None
-        error = mysql_error(1423, self.view) if self.view else mysql_error(1364, column.name)
+        error = (
+            mysql_error(ER.NO_DEFAULT_FOR_VIEW_FIELD, self.view)
+            if self.view
+            else mysql_error(ER.NO_DEFAULT_FOR_FIELD, column.name)
+        )
         if ctx.settings.strict and not lenient:
             raise error
         ctx.warn("Warning", error.errno, error.message)
@@ -190,7 +213,7 @@ class TableWriter:
 
     def build_duplicate_error(self, index: Index, row: Row) -> MySQLError:
         return mysql_error(
-            1062,
+            ER.DUP_ENTRY,
             render_key(index.truncate_to_prefixes(self.get_index_values(index, row))),
             f"{self.table.name}.{index.name.rstrip()}",
         )
@@ -210,19 +233,23 @@ class TableWriter:
         """Raise 3819 if a CHECK is false (NULL passes), 1369 if a view excludes the row, 1526 if no partition fits."""
         name, errno, expression = self.checks[number]
         value = await expression.evaluate(row, (), ctx, tx)
-        if not is_true(value) and (value is not None or errno == 1369):
-            if errno == 1526 and self.partition_value is not None:
+        if not is_true(value) and (value is not None or errno == ER.VIEW_CHECK_FAILED):
+            if errno == ER.NO_PARTITION_FOR_GIVEN_VALUE and self.partition_value is not None:
                 raise mysql_error(errno, await self.partition_value.evaluate(row, (), ctx, tx))
             raise mysql_error(errno, *([name] if name else []))
 
     def add_view_check(self, view: str, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, the CHECK OPTION of `view` ("database.name")."""
-        position = sum(errno == 1369 for _, errno, _ in self.checks)  # the views come before the table
-        self.checks.insert(position, (view, 1369, RowExpression(condition.copy(), self.table, plan_ctx)))
+        position = sum(errno == ER.VIEW_CHECK_FAILED for _, errno, _ in self.checks)  # the views come before the table
+        self.checks.insert(
+            position, (view, ER.VIEW_CHECK_FAILED, RowExpression(condition.copy(), self.table, plan_ctx))
+        )
 
     def add_partition_check(self, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, which selects the partitions that the statement names."""
-        self.checks.append(("", 1748, RowExpression(condition, self.table, plan_ctx)))
+        self.checks.append(
+            ("", ER.ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET, RowExpression(condition, self.table, plan_ctx))
+        )
 
     def enforce_not_null(self, row: Sequence[Value], ctx: SessionContext, *, lenient: bool) -> Row:
         """Apply :meth:`resolve_null` to each NULL in a NOT NULL column. Raises 1048."""
@@ -244,12 +271,12 @@ class TableWriter:
             return None
         if column.type.name == "timestamp" and not ctx.variables.get("explicit_defaults_for_timestamp", True):
             return _current_time(column, ctx)
-        error = mysql_error(1048, column.name)
+        error = mysql_error(ER.BAD_NULL_ERROR, column.name)
         if not lenient:
             raise error
         if column.type.name in GEOMETRY_TYPES:
-            raise mysql_error(3673, column.name)
-        ctx.warn("Warning", 1048, error.message)
+            raise mysql_error(ER.BAD_NULL_ERROR_NOT_IGNORED, column.name)
+        ctx.warn("Warning", ER.BAD_NULL_ERROR, error.message)
         return get_implicit_value(column, for_null=True)
 
     def apply_on_update(self, old: Row, new: Row, assigned: set[int], ctx: SessionContext) -> Row:
@@ -278,12 +305,12 @@ def _current_time(column: Column, ctx: SessionContext) -> Value:
 
 def build_generated_error(column: Column, table: Table) -> MySQLError:
     """Return error 3105 for a value assigned to a generated column."""
-    return mysql_error(3105, column.name, table.name)
+    return mysql_error(ER.NON_DEFAULT_VALUE_FOR_GENERATED_COLUMN, column.name, table.name)
 
 
 def get_implicit_value(column: Column, *, for_null: bool = False) -> Value:
     """Return MySQL's implicit default for a NOT NULL column. Raises 1364 for geometries, which have none."""
     if column.type.name in GEOMETRY_TYPES:
-        raise mysql_error(1364, column.name)
+        raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, column.name)
     value: Value = replace_null(column) if for_null else implicit_default(column)
     return value

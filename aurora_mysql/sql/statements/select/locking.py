@@ -15,7 +15,7 @@ from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.locking import get_last_lsn, lock_keys
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import select_keys
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
@@ -173,7 +173,7 @@ async def lock_rows(
                 await clear_in_slices(many)
         if is_complete:
             return locked  # no new rows, or no concurrent commit
-    raise mysql_error(1205)
+    raise mysql_error(ER.LOCK_WAIT_TIMEOUT)
 
 
 async def _lock_free_rows(

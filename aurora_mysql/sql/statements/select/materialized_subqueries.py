@@ -21,7 +21,7 @@ from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bound_tree.queries import OutputColumn
@@ -153,7 +153,7 @@ def plan_materialized_subqueries(
         try:
             tables.append(materialize(select, plan_ctx, planner))
         except MySQLError as error:
-            if error.errno not in (1054, 1146):
+            if error.errno not in (ER.BAD_FIELD_ERROR, ER.NO_SUCH_TABLE):
                 raise
             # The subquery is correlated. If the name is really unknown, planning the statement reports it.
             if select.args.get("locks"):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
 from aurora_mysql.sql.type_rules.result_coercion import to_user_variables
@@ -22,7 +22,7 @@ def counts_all_rows(ast: exp.Expression) -> bool:
 def check_into(names: Sequence[str], width: int) -> None:
     """Raise 1222 if INTO names another number of variables than the query has columns."""
     if names and len(names) != width:
-        raise mysql_error(1222)
+        raise mysql_error(ER.WRONG_NUMBER_OF_COLUMNS_IN_SELECT)
 
 
 def store_into(
@@ -30,11 +30,11 @@ def store_into(
 ) -> Ok:
     """Assign the only row to the user variables `names`. Raises 1172 if there are several rows."""
     if len(rows) > 1:
-        raise mysql_error(1172)
+        raise mysql_error(ER.TOO_MANY_ROWS)
     for name, value in zip(names, to_user_variables(rows[0], columns) if rows else (), strict=False):
         ctx.user_variables[name.lower()] = value
     if not rows:
-        ctx.warn("Warning", 1329, "No data - zero rows fetched, selected, or processed")
+        ctx.warn("Warning", ER.SP_FETCH_NO_DATA, "No data - zero rows fetched, selected, or processed")
     return Ok(affected_rows=len(rows), warnings=0 if rows else 1)
 
 
@@ -58,7 +58,7 @@ def read_count(clause: exp.Expression | None) -> Callable[[Sequence[Value]], int
         return lambda params: None
     value = clause.args.get("expression")
     if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdigit():
-        raise mysql_error(1064, "LIMIT", 1)
+        raise mysql_error(ER.PARSE_ERROR, "LIMIT", 1)
     index, number = value.meta.get("param"), int(value.this)
     return (lambda params: number) if index is None else (lambda params: int(params[index]))
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, parenthesize, referenced_columns
@@ -476,7 +476,11 @@ def expression_text(expression: str, *, for_mariadb: bool = False) -> str:
     """
     try:
         text = Printer(for_mariadb=for_mariadb).expr(parse_one_mysql(f"SELECT {expression}").expressions[0])
-        canonicalize(text, {name: name for name in referenced_columns(expression)}, partial(mysql_error, 3820, ""))
+        canonicalize(
+            text,
+            {name: name for name in referenced_columns(expression)},
+            partial(mysql_error, ER.CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, ""),
+        )
     except (Unprintable, MySQLError):
         return parenthesize(expression)
     return text

@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -56,7 +56,7 @@ class WhereFilter:
         for node in self._condition.find_all(exp.Column):
             is_known = self._table.column(node.name) or node.name.upper() in BARE_FUNCTIONS
             if not is_known and node.find_ancestor(exp.Query) is None:
-                raise mysql_error(1054, node.name, "where clause")
+                raise mysql_error(ER.BAD_FIELD_ERROR, node.name, "where clause")
 
     async def apply(
         self, rows: Sequence[Row], services: InstanceServices, ctx: SessionContext, tx: Transaction | None
@@ -84,7 +84,7 @@ def _rewrite_token(token: Token, positions: dict[str, int], *, is_call: bool) ->
     position = positions.get(str(token.value).lower())
     is_name = token.kind == "ident" or (token.kind == "word" and token.upper != "NULL" and not is_call)
     if token.kind == "ident" and position is None:
-        raise mysql_error(1054, token.value, "where clause")
+        raise mysql_error(ER.BAD_FIELD_ERROR, token.value, "where clause")
     return f"`#{position}`" if is_name and position is not None else token.text
 
 

@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.stored_programs import Creation, Event, Routine, Trigger
 from aurora_mysql.catalog.trigger_names import find_trigger
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -77,15 +77,15 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
     cur.expect_end()
     database = database or plan_ctx.database
     if not database:
-        raise mysql_error(1046)
+        raise mysql_error(ER.NO_DB_ERROR)
     if kind == "EVENT":
         return _plan_show_create_event(database, name, plan_ctx)
     if kind == "TRIGGER":
         trigger = find_trigger(plan_ctx.catalog.triggers, database, name)
         if trigger is None:
-            raise mysql_error(1360)
+            raise mysql_error(ER.TRG_DOES_NOT_EXIST)
         if not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_triggers(database, trigger.table):
-            raise mysql_error(1227, "TRIGGER")
+            raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "TRIGGER")
         created = _trigger_datetime(trigger, dt.UTC)  # MySQL uses the system's time zone here
         row: Row = (
             trigger.name, trigger.creation.sql_mode, create_trigger_text(trigger),
@@ -99,7 +99,7 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
     routine = plan_ctx.catalog.routine(database, kind, name) or find_rds_procedure(database, kind, name)
     visibility = Visibility(plan_ctx.catalog, plan_ctx.ctx)
     if routine is None or not visibility.can_see_routine(routine):
-        raise mysql_error(1305, kind, name)
+        raise mysql_error(ER.SP_DOES_NOT_EXIST, kind, name)
     definition = create_routine_text(routine) if visibility.can_see_routine_body(routine) else None
     row = (routine.name, routine.creation.sql_mode, definition, *_charset_columns(routine.creation))
     columns = [kind.capitalize(), "sql_mode", (f"Create {kind.capitalize()}", longtext()), *_CHARSET_HEADINGS]
@@ -263,10 +263,10 @@ def create_event_text(event: Event) -> str:
 
 def _plan_show_create_event(database: str, name: str, plan_ctx: PlanContext) -> Plan:
     if not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_events(database):
-        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
     event = plan_ctx.catalog.events.get((database, name))
     if event is None:
-        raise mysql_error(1539, name)
+        raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
     columns: list[Heading] = ["Event", "sql_mode", "time_zone", ("Create Event", longtext()), *_CHARSET_HEADINGS]
     creation = event.creation
     row = (event.name, creation.sql_mode, event.time_zone, create_event_text(event), *_charset_columns(creation))
@@ -277,7 +277,7 @@ def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW EVENTS, with the cursor after those keywords. Raises 1046, 1044."""
     database = (cur.expect_ident() if cur.accept_any("FROM", "IN") else "") or plan_ctx.database
     if not database:
-        raise mysql_error(1046)
+        raise mysql_error(ER.NO_DB_ERROR)
     plan_ctx.require("EVENT", database)
     columns: list[Heading] = [
         "Db", "Name", "Definer", "Time zone", "Type", ("Execute at", datetime_type()), "Interval value",

@@ -7,7 +7,7 @@ from functools import partial
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, expand_roles, granted_roles, mandatory_roles
 from aurora_mysql.sql.access.visibility import Visibility
@@ -158,7 +158,7 @@ def _grants(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     tables.check_can_see_account(plan_ctx, grantee)
     if grantee not in plan_ctx.catalog.users:
-        raise mysql_error(1141, *grantee)
+        raise mysql_error(ER.NONEXISTING_GRANT, *grantee)
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         catalog = services.engine.catalog
@@ -166,7 +166,7 @@ def _grants(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         granted = granted_roles(catalog, grantee)
         for role in using or ():
             if role not in granted:
-                raise mysql_error(3530, *role, *grantee)
+                raise mysql_error(ER.ROLE_NOT_GRANTED, *role, *grantee)
         active = accounts_of(catalog, ctx) - {grantee} if is_session else ()
         roles = expand_roles(catalog, using) if using is not None else active
         return [(line,) for line in grants_text(catalog, grantee, roles, mandatory & catalog.users.keys())]
@@ -226,7 +226,7 @@ def _profile(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 
 def _no_code(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    raise mysql_error(1289, "SHOW PROCEDURE|FUNCTION CODE", "--with-debug")
+    raise mysql_error(ER.FEATURE_DISABLED, "SHOW PROCEDURE|FUNCTION CODE", "--with-debug")
 
 
 def _routine_status(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

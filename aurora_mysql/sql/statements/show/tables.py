@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import Column, ColumnType, Table, View
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.access.visibility import Visibility
@@ -72,12 +72,12 @@ def resolve_database(plan_ctx: PlanContext, name: str, is_allowed: Callable[[str
     """
     requested = name or plan_ctx.database
     if not requested:
-        raise mysql_error(1046)
+        raise mysql_error(ER.NO_DB_ERROR)
     database = requested.lower() if requested.lower() in SYSTEM_DATABASES else requested
     if not is_allowed(database):
-        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
     if database not in plan_ctx.catalog.databases and database not in SYSTEM_DATABASES:
-        raise mysql_error(1049, requested)
+        raise mysql_error(ER.BAD_DB_ERROR, requested)
     return database
 
 
@@ -151,7 +151,7 @@ def resolve_table(
     catalog = plan_ctx.engine.catalog
     database = name[0] or plan_ctx.database
     if not database:
-        raise mysql_error(1046)
+        raise mysql_error(ER.NO_DB_ERROR)
     database = database.lower() if database.lower() in SYSTEM_DATABASES else database
     visibility = Visibility(catalog, plan_ctx.ctx)
     resolved = catalog.table(database, name[1]) or catalog.views.get((database, name[1]))
@@ -164,15 +164,19 @@ def resolve_table(
         denied = "" if visibility.can_describe(database, name[1]) else "SELECT"
     if denied:
         raise mysql_error(
-            1142, denied, plan_ctx.ctx.user.user, plan_ctx.ctx.login_host or plan_ctx.ctx.user.host, name[1]
+            ER.TABLEACCESS_DENIED_ERROR,
+            denied,
+            plan_ctx.ctx.user.user,
+            plan_ctx.ctx.login_host or plan_ctx.ctx.user.host,
+            name[1],
         )
     relation = plan_ctx.services.system_tables.find(database, name[1])
     if relation is not None:
         return [Column(n, t) for n, t in relation.columns]
     if resolved is None:
         if database not in catalog.databases and database not in SYSTEM_DATABASES:
-            raise mysql_error(1049, database)
-        raise mysql_error(1146, database, name[1])
+            raise mysql_error(ER.BAD_DB_ERROR, database)
+        raise mysql_error(ER.NO_SUCH_TABLE, database, name[1])
     return resolved
 
 
@@ -209,7 +213,7 @@ def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) ->
             else resolved
         )
         if isinstance(resolved, View) and not columns:
-            raise mysql_error(1356, resolved.database, resolved.name)
+            raise mysql_error(ER.VIEW_INVALID, resolved.database, resolved.name)
         out: list[Row] = []
         visibility = Visibility(services.engine.catalog, ctx)
         privileges_on = (
@@ -303,7 +307,7 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     resolved = resolve_table(plan_ctx, target, show_create=kind)
     if isinstance(resolved, Table):
         if kind == "VIEW":
-            raise mysql_error(1347, resolved.database, resolved.name, "VIEW")
+            raise mysql_error(ER.WRONG_OBJECT, resolved.database, resolved.name, "VIEW")
         table = resolved
 
         def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -353,7 +357,7 @@ def _show_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     check_can_see_account(plan_ctx, account)
     user = plan_ctx.catalog.users.get(account)
     if user is None:
-        raise mysql_error(1396, "SHOW CREATE USER", f"'{account[0]}'@'{account[1]}'")
+        raise mysql_error(ER.CANNOT_USER, "SHOW CREATE USER", f"'{account[0]}'@'{account[1]}'")
     secret = user.auth_string.replace("'", "''")
     ddl = (
         f"CREATE USER {backtick(user.user)}@{backtick(user.host)} IDENTIFIED WITH '{user.plugin}'"
@@ -368,4 +372,4 @@ def check_can_see_account(plan_ctx: PlanContext, account: Account) -> None:
     """Raise 1044 for another account than the session's, unless the session may see all accounts."""
     own = plan_ctx.ctx.user.user, plan_ctx.ctx.user.host
     if account != own and not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_accounts():
-        raise mysql_error(1044, *own, "mysql")
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, *own, "mysql")

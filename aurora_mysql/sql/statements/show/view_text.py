@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, View
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
@@ -50,7 +50,7 @@ def view_columns(view: View, ctx: SessionContext, services: InstanceServices) ->
         results = describe_query(parse_stored_view(view.definition), _make_context(view, ctx, services))
     except MySQLError:
         # Omit the cause, which could name tables that the user may not see.
-        ctx.warn("Warning", 1356, mysql_error(1356, view.database, view.name).message)
+        ctx.warn("Warning", ER.VIEW_INVALID, mysql_error(ER.VIEW_INVALID, view.database, view.name).message)
         return []
     columns = []
     for name, output in zip(view.columns, results, strict=False):

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.xa.branch import Branch, XaState
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -97,20 +97,20 @@ async def abort(services: InstanceServices, ctx: SessionContext, cause: MySQLErr
     """Roll back after a deadlock or a lock timeout. An XA transaction stays, empty, until the client ends it."""
     await rollback(ctx)
     if ctx.xa is not None:
-        ctx.xa.rollback_errno = 1614 if cause.errno == 1213 else 1613
+        ctx.xa.rollback_errno = ER.XA_RBDEADLOCK if cause.errno == ER.LOCK_DEADLOCK else ER.XA_RBTIMEOUT
         ctx.transaction = services.engine.begin(ctx)
 
 
 def refuse_in_xa(ctx: SessionContext) -> None:
     """Raise 1399 in an XA transaction, which only XA statements may end."""
     if ctx.xa is not None:
-        raise mysql_error(1399, ctx.xa.state)
+        raise mysql_error(ER.XAER_RMFAIL, ctx.xa.state)
 
 
 def check_xa_active(branch: Branch) -> None:
     """Raise the error for using a table or savepoint in an XA transaction that has ended or was rolled back."""
     if branch.state in (XaState.IDLE, XaState.PREPARED):
-        raise mysql_error(1399, branch.state)
+        raise mysql_error(ER.XAER_RMFAIL, branch.state)
     check_not_rolled_back(branch)
 
 
@@ -136,7 +136,7 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
         _set_transaction(services, ctx, statement, words)
     elif keyword == "BEGIN" or (keyword == "START" and words[1:2] == ["TRANSACTION"]):
         if keyword == "BEGIN" and words[1:] not in ([], ["WORK"]):
-            raise mysql_error(1064, statement.text[:80], 1)
+            raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
         await _start(services, ctx, statement, words[2:])
     elif keyword == "COMMIT" or (keyword == "ROLLBACK" and "TO" not in words):
         await _end(services, ctx, statement, words)
@@ -148,7 +148,7 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
             ctx.transaction.savepoint(name)
     elif " ".join(words[:-1]) in _SAVEPOINT_PREFIXES:
         if ctx.transaction is None:
-            raise mysql_error(1305, "SAVEPOINT", parse_savepoint_name(statement))
+            raise mysql_error(ER.SP_DOES_NOT_EXIST, "SAVEPOINT", parse_savepoint_name(statement))
         if keyword == "ROLLBACK":
             await _roll_back_to(services, ctx, ctx.transaction, parse_savepoint_name(statement))
         else:
@@ -162,7 +162,7 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
         read = partial(table_locks.parse_lock_tables, statement.text, ctx)
         requests = await asyncio.to_thread(read) if len(words) > _THREAD_PARSE_THRESHOLD else read()
         if engine.global_read_lock.is_held_by(ctx) and any(mode == "WRITE" for _, _, mode in requests):
-            raise mysql_error(1223)
+            raise mysql_error(ER.CANT_UPDATE_WITH_READLOCK)
         await commit(ctx)
         await table_locks.lock_tables(engine, ctx, requests)
     elif keyword in ("LOCK", "UNLOCK") and words[1:2] == ["INSTANCE"]:
@@ -170,7 +170,7 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
     elif keyword == "START" and words[1:2] == ["GROUP_REPLICATION"]:
         raise unsupported(f"START {words[1]}")
     else:
-        raise mysql_error(1064, statement.text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     return Ok()
 
 
@@ -223,7 +223,7 @@ async def _start(services: InstanceServices, ctx: SessionContext, statement: Sta
         elif part == "WITH CONSISTENT SNAPSHOT":
             snapshot = True
         else:
-            raise mysql_error(1064, statement.text[:80], 1)
+            raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     if read_only is False:
         services.engine.check_write(ctx)
     await commit(ctx)
@@ -245,7 +245,7 @@ async def _end(services: InstanceServices, ctx: SessionContext, statement: State
     text = " ".join(words[2:] if words[1:2] == ["WORK"] else words[1:])
     chain = text.startswith("AND CHAIN")
     if text not in _ENDINGS:
-        raise mysql_error(1064, statement.text[:80], 1)
+        raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     refuse_in_xa(ctx)
     before = ctx.transaction
     if words[0] == "COMMIT":
@@ -289,7 +289,7 @@ def _set_transaction(services: InstanceServices, ctx: SessionContext, statement:
         privileges.check(services.engine.catalog, ctx, [("SYSTEM_VARIABLES_ADMIN", "", "")])
     where = "global" if scope == "GLOBAL" else "session"
     if not scope and ctx.transaction is not None:
-        raise mysql_error(1568)
+        raise mysql_error(ER.CANT_CHANGE_TX_CHARACTERISTICS)
     for part in " ".join(rest[1:]).split(","):
         clause = part.split()
         if clause[:2] == ["ISOLATION", "LEVEL"] and "-".join(clause[2:]) in _LEVELS:
@@ -304,4 +304,4 @@ def _set_transaction(services: InstanceServices, ctx: SessionContext, statement:
             else:
                 ctx.next_read_only = clause[1] == "ONLY"
         else:
-            raise mysql_error(1064, statement.text[:80], 1)
+            raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)

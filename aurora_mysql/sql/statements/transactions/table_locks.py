@@ -14,7 +14,7 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner, Resource
 from aurora_mysql.engine.locks.report import list_held
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.named_locks import session_owner
 from aurora_mysql.sql.context.required_privileges import INVOKER, ContextPrivileges, Privilege, SecurityContext
@@ -47,7 +47,7 @@ def parse_lock_tables(text: str, ctx: SessionContext) -> list[TableLockRequest]:
             cur.expect_word("WRITE")
             mode = "WRITE"
         if not database and not ctx.database:
-            raise mysql_error(1046)
+            raise mysql_error(ER.NO_DB_ERROR)
         requests.append((database or ctx.database, name, mode))
     cur.expect_end()
     return list(dict.fromkeys(requests))
@@ -70,9 +70,9 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
         tables = [(catalog.tables[key], mode) for key, mode in modes.items()]
         for table, _ in tables:
             if table.id in engine.crashed:
-                raise mysql_error(1194, table.name)
+                raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
         if any(mode == "WRITE" for mode in modes.values()) and not engine.is_writer:
-            raise mysql_error(1836)
+            raise mysql_error(ER.READ_ONLY_MODE)
         acquired: list[tuple[str, int]] = []
         try:
             if "WRITE" in modes.values():
@@ -93,7 +93,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
             break
         _release(engine, owner, acquired)
     else:
-        raise mysql_error(1412)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
     ctx.table_locks.update(modes)
     if "WRITE" in modes.values():
         engine.locks.set_table_locker(ctx.connection_id, True)
@@ -126,7 +126,7 @@ def _resolve_modes(
             continue  # no other session can use it
         relation = catalog.tables.get((database, name)) or catalog.views.get((database, name))
         if relation is None:
-            raise mysql_error(1146, database, name)
+            raise mysql_error(ER.NO_SUCH_TABLE, database, name)
         keys = [(database, name)]
         if isinstance(relation, View):
             base_tables = _base_tables(catalog, relation, INVOKER)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.xa.branch import Branch, XaState, Xid
 from aurora_mysql.engine.xa.registry import XA_TABLES
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_rules import is_in_transaction
@@ -13,7 +13,7 @@ from aurora_mysql.sql.statements.transactions import statements
 
 
 def _state_error(ctx: SessionContext) -> MySQLError:
-    return mysql_error(1399, XaState.NON_EXISTING if ctx.xa is None else ctx.xa.state)
+    return mysql_error(ER.XAER_RMFAIL, XaState.NON_EXISTING if ctx.xa is None else ctx.xa.state)
 
 
 def _get_branch(ctx: SessionContext, xid: Xid, state: XaState) -> Branch:
@@ -21,7 +21,7 @@ def _get_branch(ctx: SessionContext, xid: Xid, state: XaState) -> Branch:
     if ctx.xa is None or ctx.xa.state is not state:
         raise _state_error(ctx)
     if ctx.xa.xid != xid:
-        raise mysql_error(1397)
+        raise mysql_error(ER.XAER_NOTA)
     return ctx.xa
 
 
@@ -34,10 +34,10 @@ async def start(services: InstanceServices, ctx: SessionContext, xid: Xid) -> No
     if ctx.xa is not None:
         raise _state_error(ctx)
     if is_in_transaction(ctx) or ctx.table_locks:
-        raise mysql_error(1400)
+        raise mysql_error(ER.XAER_OUTSIDE)
     engine = services.engine
     if not engine.is_writer:
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     await statements.rollback(ctx)  # it began implicitly, and is empty
     for key, define in XA_TABLES.items():
         await engine.schema.create_internal_table(ctx, key, define)
@@ -51,7 +51,7 @@ async def start(services: InstanceServices, ctx: SessionContext, xid: Xid) -> No
 def resume(ctx: SessionContext, xid: Xid) -> None:
     """Run XA START ... RESUME, which undoes XA END. Raises 1397 or 1398."""
     if ctx.xa is None or ctx.xa.state is not XaState.IDLE:
-        raise mysql_error(1398)
+        raise mysql_error(ER.XAER_INVAL)
     _get_branch(ctx, xid, XaState.IDLE).state = XaState.ACTIVE
 
 
@@ -127,7 +127,7 @@ async def _end_detached(engine: Engine, ctx: SessionContext, xid: Xid, *, commit
     if is_in_transaction(ctx):
         raise _state_error(ctx)
     if engine.xa.is_attached(xid):
-        raise mysql_error(1397)
+        raise mysql_error(ER.XAER_NOTA)
     await engine.xa.end(ctx, xid, commit=commits)
 
 

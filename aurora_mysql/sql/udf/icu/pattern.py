@@ -11,7 +11,7 @@ import unicodedata
 
 import regex
 
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 
 #: The characters that end a line, in the syntax of a set.
 _LINE_ENDS = r"\n-\r\x85\u2028\u2029"
@@ -57,7 +57,7 @@ def translate_pattern(pattern: str, flags: frozenset[str]) -> str:
         MySQLError: 3685 to 3697, 3887, 3900 or 4007 for an invalid pattern; 3698 for one with too many repetitions.
     """
     if not pattern:
-        raise mysql_error(3685)
+        raise mysql_error(ER.REGEXP_ILLEGAL_ARGUMENT)
     return _Translator(_QUOTED.sub(_escape_quoted, pattern) if "\\Q" in pattern else pattern, flags).translate()
 
 
@@ -74,11 +74,11 @@ def _literal(character: str) -> str:
 def _property(name: str, *, negated: bool) -> str:
     text = f"\\{'P' if negated else 'p'}{{{name}}}"
     if not _PROPERTY_NAME.fullmatch(name):
-        raise mysql_error(3685)
+        raise mysql_error(ER.REGEXP_ILLEGAL_ARGUMENT)
     try:
         regex.compile(text, cache_pattern=False)
     except regex.error:
-        raise mysql_error(3685) from None
+        raise mysql_error(ER.REGEXP_ILLEGAL_ARGUMENT) from None
     return text
 
 
@@ -104,7 +104,7 @@ class _Translator:
                 (part, required), is_repeatable = self._quantifier(character), False
                 last_size *= required
                 if (copied := copied + last_size) > _MAX_COPIED_TERMS:
-                    raise mysql_error(3698)
+                    raise mysql_error(ER.REGEXP_STACK_OVERFLOW)
             else:
                 part, is_repeatable = self._term(character)
                 last_size = 1 + len(part) // _CHARS_PER_TERM + (sizes.pop() if character == ")" else 0)
@@ -112,9 +112,9 @@ class _Translator:
             sizes += [0] * (len(self._open) + 1 - len(sizes))
             parts.append(part)
         if self._open:
-            raise mysql_error(3691)
+            raise mysql_error(ER.REGEXP_MISMATCHED_PAREN)
         if self._highest_reference > self._group_count:
-            raise mysql_error(3694)
+            raise mysql_error(ER.REGEXP_INVALID_BACK_REF)
         return "".join(parts)
 
     def _next(self) -> str:
@@ -141,7 +141,7 @@ class _Translator:
 
     def _syntax_error(self) -> MySQLError:
         lines = self._pattern[: self._position].split("\n")
-        return mysql_error(3688, len(lines), len(lines[-1]))
+        return mysql_error(ER.REGEXP_RULE_SYNTAX, len(lines), len(lines[-1]))
 
     def _quantifier(self, text: str) -> tuple[str, int]:
         """Translate the quantifier that starts with `text`. Also return how many repetitions it requires."""
@@ -149,12 +149,12 @@ class _Translator:
         if text == "{":
             interval = self._take(_INTERVAL)
             if interval is None:
-                raise mysql_error(3692)
+                raise mysql_error(ER.REGEXP_BAD_INTERVAL)
             bounds = [float(bound) for bound in interval.groups() if bound]
             if max(bounds) > _MAX_REPETITIONS:
-                raise mysql_error(4007)
+                raise mysql_error(ER.REGEX_NUMBER_TOO_BIG)
             if bounds[0] > bounds[-1]:
-                raise mysql_error(3693)
+                raise mysql_error(ER.REGEXP_MAX_LT_MIN)
             text, required = text + interval[0], int(bounds[0])
         mode = self._take(_QUANTIFIER_MODE)
         return text + (mode[0] if mode else ""), required
@@ -166,7 +166,7 @@ class _Translator:
                 return self._open_group(), False
             case ")":
                 if not self._open:
-                    raise mysql_error(3691)
+                    raise mysql_error(ER.REGEXP_MISMATCHED_PAREN)
                 self._flags, is_repeatable = self._open.pop()
                 return ")", is_repeatable
             case "|":
@@ -207,14 +207,14 @@ class _Translator:
             text, is_repeatable = f"(?{lookaround[0]}", False
         elif name := self._take(_GROUP_NAME):
             if name[1] in self._names:
-                raise mysql_error(3887)
+                raise mysql_error(ER.REGEXP_INVALID_CAPTURE_GROUP_NAME)
             self._group_count += 1
             self._names.add(name[1])
             text = f"(?P{name[0]}"
         elif flags := self._take(_FLAGS):
             added, removed, end = flags.groups("")
             if not end:
-                raise mysql_error(3900)
+                raise mysql_error(ER.REGEXP_INVALID_FLAG)
             self._flags = (outside | set(added)) - set(removed)
             case = "-i" if "i" in removed else "i" if "i" in added else ""
             if end == ")":
@@ -224,7 +224,11 @@ class _Translator:
             text = f"(?{kind}"
         else:
             raise (
-                mysql_error(3690) if kind in ("(", "{") else mysql_error(3691) if kind == "#" else self._syntax_error()
+                mysql_error(ER.REGEXP_UNIMPLEMENTED)
+                if kind in ("(", "{")
+                else mysql_error(ER.REGEXP_MISMATCHED_PAREN)
+                if kind == "#"
+                else self._syntax_error()
             )
         self._open.append((outside, is_repeatable))
         return text
@@ -242,7 +246,7 @@ class _Translator:
         if letter == "k":
             name = self._take(_GROUP_NAME)
             if name is None or name[1] not in self._names:
-                raise mysql_error(3887)
+                raise mysql_error(ER.REGEXP_INVALID_CAPTURE_GROUP_NAME)
             return f"(?P={name[1]})", True
         if "1" <= letter <= "9":
             number = int(letter)
@@ -259,7 +263,7 @@ class _Translator:
             return _property(named[2], negated=named[1] == "P")
         letter = self._next()
         if letter in ("p", "P"):
-            raise mysql_error(3685)
+            raise mysql_error(ER.REGEXP_ILLEGAL_ARGUMENT)
         if letter not in _SET_ESCAPES:
             self._position -= 1
         return _SET_ESCAPES.get(letter)
@@ -269,7 +273,7 @@ class _Translator:
         if digits := self._take(_HEX_ESCAPE):
             code = int(next(filter(None, digits.groups())), 16)
             if code > sys.maxunicode:
-                raise mysql_error(3689)
+                raise mysql_error(ER.REGEXP_BAD_ESCAPE_SEQUENCE)
             return chr(code)
         if digits := self._take(_OCTAL_ESCAPE):
             return chr(int(digits[1], 8))
@@ -279,10 +283,10 @@ class _Translator:
             try:
                 return unicodedata.lookup(named[1])[0]
             except KeyError:
-                raise mysql_error(3685) from None
+                raise mysql_error(ER.REGEXP_ILLEGAL_ARGUMENT) from None
         letter = self._next()
         if letter in ("", "0", "u", "U", "x"):
-            raise mysql_error(3689)
+            raise mysql_error(ER.REGEXP_BAD_ESCAPE_SEQUENCE)
         return _CONTROL_ESCAPES.get(letter, letter)
 
     def _set(self) -> str:
@@ -316,7 +320,7 @@ class _Translator:
                 return members, True
             first = self._character_escape()
         if not first:
-            raise mysql_error(3696)
+            raise mysql_error(ER.REGEXP_MISSING_CLOSE_BRACKET)
         if not self._take(_RANGE_DASH):
             return _literal(first), False
         last = self._next()
@@ -324,5 +328,5 @@ class _Translator:
             raise self._syntax_error()
         last = self._character_escape() if last == "\\" else last
         if last < first:
-            raise mysql_error(3697 if last else 3696)
+            raise mysql_error(ER.REGEXP_INVALID_RANGE if last else ER.REGEXP_MISSING_CLOSE_BRACKET)
         return f"{_literal(first)}-{_literal(last)}", False

@@ -7,7 +7,7 @@ import sys
 
 import regex
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 
 _SPECIAL = re.compile(
     r"\\(?:u(?P<short>[0-9A-Fa-f]{4})|U(?P<long>[0-9A-Fa-f]{8})|(?P<literal>.?))"
@@ -29,7 +29,7 @@ def translate_replacement(replacement: str, pattern: regex.Pattern[str]) -> str:
             return _numbered_group(special["digits"], pattern.groups)
         if special[0].startswith("$"):
             if special["name"] not in pattern.groupindex:
-                raise mysql_error(3887)
+                raise mysql_error(ER.REGEXP_INVALID_CAPTURE_GROUP_NAME)
             return f"\\g<{special['name']}>"
         code = special["short"] or special["long"]
         character = chr(min(int(code, 16), sys.maxunicode)) if code else special["literal"]
@@ -55,4 +55,4 @@ def _numbered_group(digits: str, group_count: int) -> str:
     for length in range(min(len(digits), len(str(group_count))), 0, -1):
         if int(digits[:length]) <= group_count:
             return f"\\g<{int(digits[:length])}>{digits[length:]}"
-    raise mysql_error(3686)
+    raise mysql_error(ER.REGEXP_INDEX_OUTOFBOUNDS_ERROR)

@@ -1,4 +1,4 @@
-"""Test that every raised error is in the registry and gets one argument for each placeholder in its message."""
+"""Test that every raised error is named and registered, and gets one argument for each placeholder in its message."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import ast
 import re
 from collections.abc import Iterator
 
-from aurora_mysql.errors import ERRORS
+from aurora_mysql.errors import ER, ERRORS
 from tests.support.cluster import ROOT
 from tests.support.prepare import CRATE
 
@@ -22,8 +22,11 @@ def find_error_calls() -> Iterator[tuple[str, int, int | None]]:
                 continue
             given = None if any(isinstance(a, ast.Starred) for a in node.args) else len(node.args) - 1
             for choice in ast.walk(node.args[0]):
-                if isinstance(choice, ast.Constant) and isinstance(choice.value, int) and choice.value >= 1000:
-                    yield f"{path.relative_to(ROOT)}:{node.lineno}", choice.value, given
+                place = f"{path.relative_to(ROOT)}:{node.lineno}"
+                if isinstance(choice, ast.Attribute) and getattr(choice.value, "id", "") == "ER":
+                    yield place, getattr(ER, choice.attr), given
+                is_number = isinstance(choice, ast.Constant) and isinstance(choice.value, int) and choice.value >= 1000
+                assert not is_number, f"{place} must use the error's name"
 
 
 def test_errors_are_registered_with_their_arguments() -> None:

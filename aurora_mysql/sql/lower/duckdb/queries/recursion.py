@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundRecursion, CteKey, OutputColumn
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
@@ -36,7 +36,8 @@ def lower_recursion(lowering: Lowering, key: CteKey, query: BoundRecursion) -> t
     tail = steps[0].sql if len(steps) == 1 else write_union_all(steps)
     if not has_level:
         limit = lowering.settings.cte_max_recursion_depth
-        depth = f"CASE WHEN max(lvl) >= {max(limit, 1)} THEN error('AURORA:3636:{limit + 1}') ELSE max(lvl) + 1 END"
+        error = f"error('AURORA:{ER.CTE_MAX_RECURSION_DEPTH}:{limit + 1}')"
+        depth = f"CASE WHEN max(lvl) >= {max(limit, 1)} THEN {error} ELSE max(lvl) + 1 END"
         # After the last data, an aggregate or an outer join must not derive rows from the counting row alone.
         guard = "" if query.reads_single_rows else f" WHERE EXISTS {previous_rows}"
         tail = f"SELECT *, 0 FROM ({tail}){guard} UNION ALL SELECT {nulls}{depth} FROM {name} HAVING min(lvl) = 0"
@@ -54,7 +55,11 @@ def _lower_step(lowering: Lowering, step: BoundQuery, columns: Sequence[OutputCo
     query, items, is_strict = lower_branch(lowering, step, columns), [], lowering.settings.strict
     for e, column in zip(query.columns, columns, strict=True):
         if (max_chars := column.max_chars()) < UNBOUNDED_CHARS:
-            longer = error_expression(mysql_error(1406, column.name, 1)) if is_strict else f"left({e.sql}, {max_chars})"
+            longer = (
+                error_expression(mysql_error(ER.DATA_TOO_LONG, column.name, 1))
+                if is_strict
+                else f"left({e.sql}, {max_chars})"
+            )
             items.append(f"CASE WHEN length({e.sql}) > {max_chars} THEN {longer} ELSE {e.sql} END AS {e.sql}")
     if items:
         query.sql = f"SELECT * REPLACE ({', '.join(items)}) FROM ({query.sql}) AS {lowering.builder.alias('u')}"

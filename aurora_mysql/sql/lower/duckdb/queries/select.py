@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from aurora_mysql.errors import unsupported
+from aurora_mysql.errors import ER, unsupported
 from aurora_mysql.sql.bound_tree.analysis import has_random_sequence, has_subquery, is_random, list_conjuncts
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupKey
@@ -139,7 +139,8 @@ class _SelectWriter:
         for table in list_tables(self._select.sources):
             if (relation := self._lowering.names.relations[table.relation]).has_level:
                 level, limit = f"{relation.alias}.lvl", self._lowering.settings.cte_max_recursion_depth
-                failed = f"CASE WHEN {level} >= {limit} THEN error('AURORA:3636:{limit + 1}') ELSE 0 END"
+                error = f"error('AURORA:{ER.CTE_MAX_RECURSION_DEPTH}:{limit + 1}')"
+                failed = f"CASE WHEN {level} >= {limit} THEN {error} ELSE 0 END"
                 return [f"CAST({level} + 1 + CAST({failed} AS BIGINT) AS BIGINT) AS lvl"]
         return []
 

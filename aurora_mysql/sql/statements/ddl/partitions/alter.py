@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, PartitionPath, split_values
 from aurora_mysql.engine.rows.changes import deletion
 from aurora_mysql.engine.transaction.write_input import read_batches
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.compiler.queries import compile_select, compile_target_rows
@@ -36,7 +36,7 @@ async def apply_partitioning(run: DdlRun, table: Table, partitioning: Partitioni
     """
     names = column_name_map(table.columns)
     expression, sub = (
-        canonicalize(text, names, lambda name: mysql_error(1054, name, "partition function"))
+        canonicalize(text, names, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, "partition function"))
         for text in (partitioning.expression, partitioning.sub_expression)
     )
     partitions = await _evaluate_bounds(run, partitioning, partitioning.partitions)
@@ -54,7 +54,9 @@ async def _evaluate_bounds(
     """Return the partitions with their constant expressions evaluated, as the catalog stores them."""
     bound_kind = "" if partitioning.kind not in ("RANGE", "LIST") else partitioning.kind
     if any(bool(p.values) != bool(bound_kind) for p in partitions):
-        raise mysql_error(1479, partitioning.kind, "LESS THAN" if bound_kind == "RANGE" else "IN")
+        raise mysql_error(
+            ER.PARTITION_REQUIRES_VALUES_ERROR, partitioning.kind, "LESS THAN" if bound_kind == "RANGE" else "IN"
+        )
     if "COLUMNS" in partitioning.method:
         return tuple(partitions)
     evaluated = []
@@ -65,7 +67,7 @@ async def _evaluate_bounds(
         selected = await run_select(run, f"SELECT {partition.values}")
         row = list((await anext(read_batches(selected.rows)))[0])
         if any(isinstance(value, str | bytes) for value in row):
-            raise mysql_error(1697, partition.name)
+            raise mysql_error(ER.VALUES_IS_NOT_INT_TYPE_ERROR, partition.name)
         evaluated.append(
             dataclasses.replace(partition, values=",".join("NULL" if v is None else str(int(v)) for v in row))
         )
@@ -88,14 +90,16 @@ async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -
         await _check_rows_fit(run, new)
         return await _commit(run, new)
     if partitioning is None:
-        raise mysql_error(1505)
+        raise mysql_error(ER.PARTITION_MGMT_ON_NONPARTITIONED)
     if action.kind == "REMOVE":
         return await _commit(run, dataclasses.replace(table, partitioning=None))
     check_values_clause(partitioning.method, action.values)
     if partitioning.sub_method and any(
         len(new.subpartitions) not in (0, partitioning.sub_count) for new in action.new_partitions
     ):
-        raise mysql_error(1513 if action.kind == "ADD" else 1485)
+        raise mysql_error(
+            ER.ADD_PARTITION_SUBPART_ERROR if action.kind == "ADD" else ER.PARTITION_WRONG_NO_SUBPART_ERROR
+        )
     if action.kind in ("ADD", "COALESCE"):
         return await _commit(run, _replace_partitions(table, partitioning, await _resize(run, partitioning, action)))
     if action.kind in MAINTENANCE_ACTIONS:
@@ -111,15 +115,15 @@ async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -
 def plan_removal(table: Table, action: PartitionAction) -> tuple[Table, str]:
     """Return the table after DROP or TRUNCATE PARTITION, and the condition for the rows that it loses."""
     if (partitioning := table.partitioning) is None:
-        raise mysql_error(1505)
+        raise mysql_error(ER.PARTITION_MGMT_ON_NONPARTITIONED)
     if action.kind == "TRUNCATE":
         paths = _find_paths(table, partitioning, action)
     else:
         positions = _find_positions(partitioning, action)
         if partitioning.kind not in ("RANGE", "LIST"):
-            raise mysql_error(1512, "DROP")
+            raise mysql_error(ER.ONLY_ON_RANGE_LIST_PARTITION, "DROP")
         if len(positions) == len(partitioning.partitions):
-            raise mysql_error(1508)
+            raise mysql_error(ER.DROP_LAST_PARTITION)
         paths = [PartitionPath(position) for position in positions]
         remaining = tuple(one for at, one in enumerate(partitioning.partitions) if at not in positions)
         table = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=remaining))
@@ -146,13 +150,13 @@ async def _resize(run: DdlRun, partitioning: Partitioning, action: PartitionActi
     is_hashed = partitioning.kind in ("HASH", "KEY")
     if action.kind == "COALESCE":
         if not is_hashed:
-            raise mysql_error(1509)
+            raise mysql_error(ER.COALESCE_ONLY_ON_HASH_PARTITION)
         if action.count >= len(partitioning.partitions):
-            raise mysql_error(1508)
+            raise mysql_error(ER.DROP_LAST_PARTITION)
         return partitioning.partitions[: len(partitioning.partitions) - action.count]
     if action.count:
         if not is_hashed:
-            raise mysql_error(1492, partitioning.kind)
+            raise mysql_error(ER.PARTITIONS_MUST_BE_DEFINED_ERROR, partitioning.kind)
         return partitioning.partitions + tuple(
             Partition(f"p{len(partitioning.partitions) + n}") for n in range(action.count)
         )
@@ -165,7 +169,7 @@ def _find_positions(partitioning: Partitioning, action: PartitionAction) -> list
     matches = [partitioning.find_position(name) for name in action.names]
     positions = [position for position in matches if position is not None]
     if len(positions) < len(matches):
-        raise mysql_error(1507, action.kind)
+        raise mysql_error(ER.DROP_PARTITION_NON_EXISTENT, action.kind)
     return sorted(set(positions))
 
 
@@ -176,7 +180,7 @@ def _find_paths(table: Table, partitioning: Partitioning, action: PartitionActio
     paths = []
     for name in action.names:
         if (path := partitioning.find_path(name)) is None:
-            raise mysql_error(1735, name, table.name)
+            raise mysql_error(ER.UNKNOWN_PARTITION, name, table.name)
         paths.append(path)
     return paths
 
@@ -187,7 +191,7 @@ async def _reorganize(
     if partitioning.kind not in ("RANGE", "LIST"):
         raise unsupported("REORGANIZE PARTITION of HASH and KEY")
     if positions != list(range(positions[0], positions[-1] + 1)):
-        raise mysql_error(1519)
+        raise mysql_error(ER.CONSECUTIVE_REORG_PARTITIONS)
     replacements = await _evaluate_bounds(run, partitioning, action.new_partitions)
     before, after = partitioning.partitions[positions[-1]].values, replacements[-1].values
     if partitioning.kind == "RANGE" and before != after:
@@ -195,7 +199,7 @@ async def _reorganize(
         lower, upper = to_sort_key(before), to_sort_key(after)
         last = positions[-1] == len(partitioning.partitions) - 1
         if not last or (lower is not None and upper is not None and upper < lower):
-            raise mysql_error(1520)
+            raise mysql_error(ER.REORG_OUTSIDE_RANGE)
     partitions = partitioning.partitions[: positions[0]] + replacements + partitioning.partitions[positions[-1] + 1 :]
     new = _replace_partitions(table, partitioning, partitions)
     await _check_rows_fit(run, new)
@@ -211,7 +215,7 @@ async def _check_rows_fit(run: DdlRun, table: Table) -> None:
     unmatched = await select_rows(run, table, f"NOT ({rule}) LIMIT 1", table.partitioning.expression)
     if unmatched:
         values = unmatched[0][len(table.columns) :]
-        raise mysql_error(1526, values[0] if len(values) == 1 else "from column_list")
+        raise mysql_error(ER.NO_PARTITION_FOR_GIVEN_VALUE, values[0] if len(values) == 1 else "from column_list")
 
 
 async def select_rows(run: DdlRun, table: Table, condition: str, items: str = "1") -> list[Row]:

@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 from aurora_mysql.catalog.model import HIDDEN_KEY, CatalogDelta, Table
 from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.ddl_lock import AlterTurn
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
@@ -119,7 +119,7 @@ async def try_copy_partitions(run: DdlRun, turn: AlterTurn, table: Table, action
 async def _take_other_rows(run: DdlRun, split: _Split, receiver: _Copy, condition: str) -> None:
     """Copy the rows of the locked other table into the partitioned one. Raises 1737 if one doesn't belong there."""
     if await count_matching_rows(run, receiver.old, f"NOT ({condition})"):
-        raise mysql_error(1737)
+        raise mysql_error(ER.ROW_DOES_NOT_MATCH_PARTITION)
     await receiver.begin()
     await split.begin()
     async with batches.open_scan(run, receiver.old, is_ordered=False) as scan:

@@ -11,7 +11,7 @@ from aurora_mysql.engine.auto_increment import find_next_value
 from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS, deletion
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange, diff_rows
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
@@ -27,23 +27,23 @@ def plan_exchange(run: DdlRun, table: Table, action: PartitionAction) -> tuple[T
         MySQLError: 1505, 1732, 1733, 1734, 1735, 1736, 1740.
     """
     if (action.other[0] or run.database, action.other[1]) in run.ctx.temporary.tables:
-        raise mysql_error(1733, action.other[1])
+        raise mysql_error(ER.PARTITION_EXCHANGE_TEMP_TABLE, action.other[1])
     assert action.names is not None
     other, partitioning, name = run.get_table(*action.other), table.partitioning, action.names[0]
     if other is table:
-        raise mysql_error(1066, other.name)
+        raise mysql_error(ER.NONUNIQ_TABLE, other.name)
     if partitioning is None:
-        raise mysql_error(1505)
+        raise mysql_error(ER.PARTITION_MGMT_ON_NONPARTITIONED)
     if other.partitioning is not None:
-        raise mysql_error(1732, other.name)
+        raise mysql_error(ER.PARTITION_EXCHANGE_PART_TABLE, other.name)
     if other.foreign_keys or (other.database, other.name) in run.engine.catalog.referencing:
-        raise mysql_error(1740, other.name)
+        raise mysql_error(ER.PARTITION_EXCHANGE_FOREIGN_KEY, other.name)
     if (path := partitioning.find_path(name)) is None:
-        raise mysql_error(1735, name, table.name)
+        raise mysql_error(ER.UNKNOWN_PARTITION, name, table.name)
     if partitioning.sub_method and path.sub_position is None:
-        raise mysql_error(1734)
+        raise mysql_error(ER.PARTITION_INSTEAD_OF_SUBPARTITION)
     if _describe(table) != _describe(other):
-        raise mysql_error(1736)
+        raise mysql_error(ER.TABLES_DIFFERENT_METADATA)
     if (condition := partitioning.path_condition(path)) is None:
         raise unsupported("exchanging KEY partitions")
     return other, condition
@@ -57,7 +57,7 @@ async def exchange_partition(run: DdlRun, turn: AlterTurn, table: Table, action:
             await one_turn.lock_table()
         plan_exchange(run, table, action)  # a new foreign key may reference the other table
         if await select_rows(run, other, f"NOT ({condition}) LIMIT 1"):
-            raise mysql_error(1737)
+            raise mysql_error(ER.ROW_DOES_NOT_MATCH_PARTITION)
         leaving, entering = await select_rows(run, table, condition), await select_rows(run, other, "TRUE")
         tables, changes = {}, []
         for one, old_rows, new_rows in ((table, leaving, entering), (other, entering, leaving)):

@@ -8,7 +8,7 @@ from itertools import pairwise
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partitioning, split_values
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
@@ -28,21 +28,23 @@ def validate_partitioning(table: Table) -> None:
     columns = referenced_columns(partitioning.expression) | referenced_columns(partitioning.sub_expression)
     for name in sorted(columns):
         if table.column(name) is None:
-            raise mysql_error(3855, name)
+            raise mysql_error(ER.DEPENDENT_BY_PARTITION_FUNC, name)
     if any(column.type.name in GEOMETRY_TYPES for column in table.columns):
-        raise mysql_error(1178, "GEOMETRY")
+        raise mysql_error(ER.CHECK_NOT_IMPLEMENTED, "GEOMETRY")
     if table.foreign_keys:
-        raise mysql_error(1506)
+        raise mysql_error(ER.FOREIGN_KEY_ON_PARTITIONED)
     for index in table.indexes:
         if index.unique and not columns <= {part.column.lower() for part in index.parts}:
-            raise mysql_error(1503, "PRIMARY KEY" if index.name == "PRIMARY" else "UNIQUE INDEX")
+            raise mysql_error(
+                ER.UNIQUE_KEY_NEED_ALL_FIELDS_IN_PF, "PRIMARY KEY" if index.name == "PRIMARY" else "UNIQUE INDEX"
+            )
     _check_names(partition.name for partition in partitioning.partitions)
     if partitioning.kind == "RANGE":
         _check_range_order(partitioning)
     elif partitioning.kind == "LIST":
         values = [value for partition in partitioning.partitions for value in split_values(partition.values)]
         if len(set(values)) < len(values):
-            raise mysql_error(1495)
+            raise mysql_error(ER.MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR)
 
 
 def validate_subpartitions(partitioning: Partitioning) -> None:
@@ -52,11 +54,11 @@ def validate_subpartitions(partitioning: Partitioning) -> None:
     """
     partitions = partitioning.partitions
     if partitioning.sub_method and len(partitions) * partitioning.sub_count > MAX_PARTITIONS:
-        raise mysql_error(1499)
+        raise mysql_error(ER.TOO_MANY_PARTITIONS_ERROR)
     if not any(partition.subpartitions for partition in partitions):
         return
     if not partitioning.sub_method or partitioning.kind not in ("RANGE", "LIST"):
-        raise mysql_error(1500)
+        raise mysql_error(ER.SUBPARTITION_ERROR)
     _check_names(one.name for parent in partitions for one in (parent, *partitioning.list_subpartitions(parent)))
 
 
@@ -64,7 +66,7 @@ def _check_names(names: Iterable[str]) -> None:
     seen: set[str] = set()
     for name in names:
         if name.lower() in seen:
-            raise mysql_error(1517, name)
+            raise mysql_error(ER.SAME_NAME_PARTITION, name)
         seen.add(name.lower())
 
 
@@ -72,9 +74,9 @@ def _check_range_order(partitioning: Partitioning) -> None:
     limits = [to_sort_key(partition.values) for partition in partitioning.partitions]
     for lower_partition, (lower, upper) in zip(partitioning.partitions, pairwise(limits), strict=False):
         if lower_partition.values == MAXVALUE:
-            raise mysql_error(1481)
+            raise mysql_error(ER.PARTITION_MAXVALUE_ERROR)
         if upper is not None and lower is not None and not lower < upper:
-            raise mysql_error(1493)
+            raise mysql_error(ER.RANGE_NOT_INCREASING_ERROR)
 
 
 def to_sort_key(values: str) -> list[tuple[int, object]] | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from aurora_mysql.engine.keys import INTEGER_TYPES
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.routines.embedded_sql import find_definition_error
 from aurora_mysql.sql.routines.flow import Instruction
@@ -32,15 +32,15 @@ def _find_mistakes(run: DdlRun, instruction: Instruction, kind: str) -> Iterator
     )
     words = [token.lower() for token in statement.tokens]
     if words == ["default"]:
-        yield mysql_error(1064, "DEFAULT", 1)
+        yield mysql_error(ER.PARSE_ERROR, "DEFAULT", 1)
     if isinstance(task, Assign) and task.row and kind == "AFTER":
-        yield mysql_error(1362, "NEW", "after ")
+        yield mysql_error(ER.TRG_CANT_CHANGE_ROW, "NEW", "after ")
     if isinstance(task, Sql) and statement.type == "CHECKSUM" and kind != "PROCEDURE":
-        yield mysql_error(1415, "function" if kind == "FUNCTION" else "trigger")
+        yield mysql_error(ER.SP_NO_RETSET, "function" if kind == "FUNCTION" else "trigger")
     if (nested := find_definition_error(statement)) is not None:
         yield nested
     if statement.type == "SET" and kind != "PROCEDURE" and {"autocommit", "@@autocommit"} & set(words[1:3]):
-        yield mysql_error(1445)
+        yield mysql_error(ER.SP_CANT_SET_AUTOCOMMIT)
     for index, word in enumerate(words):
         if word.startswith("@@"):
             name = words[index + 2] if words[index + 1 : index + 2] == ["."] and words[index + 2 :] else word[2:]
@@ -52,6 +52,6 @@ def _find_mistakes(run: DdlRun, instruction: Instruction, kind: str) -> Iterator
             has_two = words[index + 2 : index + 3] in ([","], ["offset"])
             for name in filter(str.isidentifier, words[index + 1 : index + (4 if has_two else 2) : 2]):
                 if (variable := names.get(name)) is None:
-                    yield mysql_error(1327, name)
+                    yield mysql_error(ER.SP_UNDECLARED_VAR, name)
                 elif variable.type.name not in INTEGER_TYPES:
-                    yield mysql_error(1064, name, 1)
+                    yield mysql_error(ER.PARSE_ERROR, name, 1)

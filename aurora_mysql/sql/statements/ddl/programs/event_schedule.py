@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 
 from aurora_mysql.catalog.stored_programs import Event
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.udf.temporal import add_months, interval_parts, zone
 
 UNITS = (
@@ -35,7 +35,7 @@ def parse_event_interval(amount: str, unit: str) -> tuple[int, int]:
         or micros > _MAX_AMOUNT * 60 * _SECOND_US
         or months > _MAX_AMOUNT
     ):
-        raise mysql_error(1542)
+        raise mysql_error(ER.EVENT_INTERVAL_NOT_POSITIVE_OR_TOO_BIG)
     return months, micros
 
 

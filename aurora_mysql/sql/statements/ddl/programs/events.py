@@ -10,7 +10,7 @@ from typing import Any, TypedDict
 
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.stored_programs import Event
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.parse.grammar.statements import check_expression
@@ -133,8 +133,8 @@ async def _evaluate_time_us(run: DdlRun, source: str, clause: str) -> int:
     timestamp = parse_datetime(str(value), tz) if value is not None else None
     if timestamp is None:
         if clause == "ENDS":
-            raise mysql_error(1543)
-        raise mysql_error(1525, clause, "NULL" if value is None else value)
+            raise mysql_error(ER.EVENT_ENDS_BEFORE_STARTS)
+        raise mysql_error(ER.WRONG_VALUE, clause, "NULL" if value is None else value)
     return int(timestamp.replace(tzinfo=tz).timestamp()) * 1_000_000
 
 
@@ -164,7 +164,7 @@ async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> _Sche
     starts_us = await _evaluate_time_us(run, spec.starts, "STARTS") if spec.starts else now_s * 1_000_000
     ends_us = await _evaluate_time_us(run, spec.ends, "ENDS") if spec.ends else 0
     if spec.ends and ends_us < starts_us:
-        raise mysql_error(1543)
+        raise mysql_error(ER.EVENT_ENDS_BEFORE_STARTS)
     return {"at_us": 0, "interval_value": amount, "interval_unit": spec.unit, "starts_us": starts_us,
             "ends_us": ends_us, "time_zone": time_zone}  # fmt: skip
 
@@ -177,14 +177,14 @@ async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, define
             if not _is_skipped(run, database, name, if_not_exists):
                 event = Event(run.resolve_schema(database), name, **spec.changes, **schedule, creation=creation)
                 return await _store_new(run, event)
-    return ok_with_note(run, 1537, name)
+    return ok_with_note(run, ER.EVENT_ALREADY_EXISTS, name)
 
 
 def _is_skipped(run: DdlRun, database: str, name: str, if_not_exists: bool) -> bool:
     """Return True if the name is taken and the statement has IF NOT EXISTS. Raises 1049 and 1537."""
     is_taken = (run.get_writable_schema(database).name, check_identifier(name)) in run.engine.catalog.events
     if is_taken and not if_not_exists:
-        raise mysql_error(1537, name)
+        raise mysql_error(ER.EVENT_ALREADY_EXISTS, name)
     return is_taken
 
 
@@ -193,9 +193,9 @@ async def _store_new(run: DdlRun, event: Event) -> Result:
     event = _disable_if_replicated(run, event)
     if event.status == "ENABLED" and is_expired(event, event.creation.created_us):
         if not event.preserve:
-            return ok_with_note(run, 1588)
+            return ok_with_note(run, ER.EVENT_CANNOT_CREATE_IN_THE_PAST)
         event = dataclasses.replace(event, status="DISABLED")
-        ok_with_note(run, 1544)
+        ok_with_note(run, ER.EVENT_EXEC_TIME_IN_THE_PAST)
     await run.commit(CatalogDelta(events={(event.database, event.name): event}))
     return Ok(warnings=len(run.ctx.warnings))
 
@@ -214,13 +214,13 @@ async def _store_altered(
     catalog = run.engine.catalog
     event = catalog.events.get((schema, name))
     if event is None:
-        raise mysql_error(1539, name)
+        raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
     check_system_definer(catalog, run.ctx, event.creation.definer)
     if spec.rename is not None:
         target = run.get_writable_schema(spec.rename[0] or schema).name
         key = (target, check_identifier(spec.rename[1]))
         if key in catalog.events:
-            raise mysql_error(1537, key[1])
+            raise mysql_error(ER.EVENT_ALREADY_EXISTS, key[1])
     current = capture_creation(run, definer, schema, now_us)
     if "body" not in spec.changes:
         current = dataclasses.replace(event.creation, definer=definer, changed_us=now_us)
@@ -230,9 +230,9 @@ async def _store_altered(
     changed = _disable_if_replicated(run, changed)
     if spec.has_schedule and changed.status == "ENABLED" and is_expired(changed, now_us):
         if not changed.preserve:
-            raise mysql_error(1589)
+            raise mysql_error(ER.EVENT_CANNOT_ALTER_IN_THE_PAST)
         changed = dataclasses.replace(changed, status="DISABLED")
-        ok_with_note(run, 1544)
+        ok_with_note(run, ER.EVENT_EXEC_TIME_IN_THE_PAST)
     await run.commit(CatalogDelta(events={(schema, name): None, key: changed}))
     return Ok(warnings=len(run.ctx.warnings))
 
@@ -254,8 +254,8 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         async with run.lock_schema():
             if key not in run.engine.catalog.events:
                 if not if_exists:
-                    raise mysql_error(1539, name)
-                return ok_with_note(run, 1305, "Event", name)
+                    raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
+                return ok_with_note(run, ER.SP_DOES_NOT_EXIST, "Event", name)
             check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
             await run.commit(CatalogDelta(events={key: None}))
         return Ok()

@@ -8,7 +8,7 @@ from aurora_mysql.catalog.accounts import Grant, routine_level
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.catalog.trigger_names import find_trigger
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import PrivilegeList, check_system_definer
 from aurora_mysql.sql.access.privileges import ROUTINE_PRIVILEGES, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -122,23 +122,23 @@ def _plan_create_routine(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
         built_in = find_rds_procedure(run.resolve_schema(database), kind, name)
         if built_in is not None and built_in.body == body:
             # A dump of all databases includes these procedures, and must be restorable.
-            return ok_with_note(run, 1304, kind, name)
+            return ok_with_note(run, ER.SP_ALREADY_EXISTS, kind, name)
         async with run.lock_schema(database):
             schema = run.get_writable_schema(database).name
-            key = (schema, kind, check_identifier(name, 1458).lower())
+            key = (schema, kind, check_identifier(name, ER.SP_WRONG_NAME).lower())
             if key in run.engine.catalog.routines:
-                return raise_or_note(run, 1304, kind, name, lenient=if_not_exists)
+                return raise_or_note(run, ER.SP_ALREADY_EXISTS, kind, name, lenient=if_not_exists)
             creation = capture_creation(run, definer, schema, _read_clock_us(run))
             routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
             try:
                 warn_about_program(run, routine_program(routine, is_new=True), kind)
             except MySQLError as error:
-                raise mysql_error(1320, name) if error.errno == 1320 else error from None
+                raise mysql_error(ER.SP_NORETURN, name) if error.errno == ER.SP_NORETURN else error from None
             grants = _build_creator_grants(run, schema, kind, name)
             await run.commit(CatalogDelta(routines={key: routine}, grants=grants))
         if kind == "FUNCTION" and is_builtin(name):
             # The function can be called only by its qualified name.
-            return ok_with_note(run, 1585, name)
+            return ok_with_note(run, ER.NATIVE_FCT_NAME_COLLISION, name)
         return Ok()
 
     return DdlPlan(plan_ctx, create)
@@ -197,13 +197,15 @@ def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
     async def create(run: DdlRun) -> Result:
         schema = run.get_writable_schema(database or table_database).name
         if table_database and table_database != schema:
-            raise mysql_error(1435)
+            raise mysql_error(ER.TRG_IN_WRONG_SCHEMA)
         if not database and schema != run.database:
-            run.ctx.warn("Warning", *extension(1435, "A trigger's name without the database of its table"))
+            run.ctx.warn(
+                "Warning", *extension(ER.TRG_IN_WRONG_SCHEMA, "A trigger's name without the database of its table")
+            )
         if (schema, table_name) in run.engine.catalog.views:
-            raise mysql_error(1347, schema, table_name, "BASE TABLE")
+            raise mysql_error(ER.WRONG_OBJECT, schema, table_name, "BASE TABLE")
         if (schema, table_name) in run.ctx.temporary.tables:
-            raise mysql_error(1361, table_name)
+            raise mysql_error(ER.TRG_ON_VIEW_OR_TEMP_TABLE, table_name)
         async with run.lock_schema(schema, tables=[(schema, table_name)]):
             return await create_locked(run, schema)
 
@@ -212,11 +214,11 @@ def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
         table = run.get_table(schema, table_name)
         key = (schema, check_identifier(name))
         if key in catalog.triggers:
-            return raise_or_note(run, 1359, lenient=if_not_exists)
+            return raise_or_note(run, ER.TRG_ALREADY_EXISTS, lenient=if_not_exists)
         same = [t for t in catalog.triggers_of.get((schema, table.name), ()) if (t.timing, t.event) == (timing, event)]
         names = [t.name for t in same]
         if other and other not in names:
-            raise mysql_error(3011, other)
+            raise mysql_error(ER.REFERENCED_TRG_DOES_NOT_EXIST, other)
         index = len(same) if not other else names.index(other) + (order == "FOLLOWS")
         creation = capture_creation(run, definer, schema, _read_clock_us(run))
         trigger = Trigger(schema, name, table.name, timing, event, body, 1, creation)
@@ -243,13 +245,13 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
         schema = run.resolve_schema(database)
         key = (schema, kind, name.lower())
         if find_rds_procedure(*key) is not None:
-            return raise_or_note(run, 3552, "mysql", lenient=if_exists)
+            return raise_or_note(run, ER.NO_SYSTEM_SCHEMA_ACCESS, "mysql", lenient=if_exists)
         async with run.lock_schema():
             catalog = run.engine.catalog
             if key not in catalog.routines:
                 if not if_exists:
                     raise missing_routine_error(kind, schema, name)
-                return ok_with_note(run, 1305, kind, f"{schema}.{name}")
+                return ok_with_note(run, ER.SP_DOES_NOT_EXIST, kind, f"{schema}.{name}")
             check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)
             level = (schema, routine_level(kind, name))
             revoked = {k: None for k in catalog.grants if k[2:] == level}
@@ -270,9 +272,9 @@ def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exist
         async with run.lock_schema(tables=tables):
             trigger = find_trigger(run.engine.catalog.triggers, *key)
             if trigger is None and not if_exists and key[0] not in {*run.catalog.databases, *SYSTEM_SCHEMAS}:
-                raise mysql_error(1049, key[0])
+                raise mysql_error(ER.BAD_DB_ERROR, key[0])
             if trigger is None:
-                return raise_or_note(run, 1360, lenient=if_exists)
+                return raise_or_note(run, ER.TRG_DOES_NOT_EXIST, lenient=if_exists)
             if (trigger.database, trigger.table) not in tables:
                 raise StalePlanError("the trigger needs the lock and the privilege of another table")
             await run.commit(CatalogDelta(triggers={(trigger.database, trigger.name): None}))

@@ -25,7 +25,7 @@ from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.arrow_results import rebuild_duckdb_error
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -41,7 +41,6 @@ BATCH_ROWS, BATCH_BYTES = 20_000, 16 << 20
 _MIN_COLUMNAR_ROWS = 500
 #: Each of DuckDB's threads holds this many values of a scanned column, whatever their size: two vectors.
 _SCANNED_ROWS = 4096
-_OUT_OF_MEMORY = 1041
 _DAY_US = 86_400_000_000
 _EPOCH = dt.datetime(1970, 1, 1)
 _REGISTERED = "aurora_altered_rows"
@@ -237,7 +236,7 @@ async def _measure_strings(run: DdlRun, table: Table) -> tuple[int, int]:
             async with _reserving_memory(run, extra_bytes):
                 return await run_on_column_store(run, lambda cursor: measure_long_strings(cursor, table))
         except MySQLError as error:
-            if error.errno != _OUT_OF_MEMORY or extra_bytes > memory_bytes() // 2:
+            if error.errno != ER.OUT_OF_RESOURCES or extra_bytes > memory_bytes() // 2:
                 raise
         extra_bytes = 2 * extra_bytes + run.engine.options.memory_limit_bytes
 

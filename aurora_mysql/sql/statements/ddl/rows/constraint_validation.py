@@ -17,7 +17,7 @@ from aurora_mysql.catalog.model import Catalog, Check, ForeignKey, Index, IndexP
 from aurora_mysql.catalog.values.converters import render_key
 from aurora_mysql.catalog.values.multi_valued import is_multi_valued
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
@@ -62,7 +62,9 @@ def refuse_duplicates(
         values = ", ".join(f"v{number}" for number in range(len(keys)))
         sql = f"SELECT {values} FROM {_select_entries(table, index, relation)} SEMI JOIN ({repeated}) USING ({groups})"
         if found := fetch_all(cursor.execute(f"{sql} LIMIT 2")):
-            raise mysql_error(1062, render_key(index.truncate_to_prefixes(found[0])), f"{table.name}.{index.name}")
+            raise mysql_error(
+                ER.DUP_ENTRY, render_key(index.truncate_to_prefixes(found[0])), f"{table.name}.{index.name}"
+            )
 
 
 def _select_entries(table: Table, index: Index, relation: str) -> str:
@@ -92,7 +94,7 @@ def refuse_orphans(cursor: duckdb.DuckDBPyConnection, catalog: Catalog, altered:
         if fk.name in altered.new_foreign_keys and parent is not None:
             parents = source if is_own else f"vol.main.{parent.physical_name}"
             if cursor.execute(_build_orphan_query(table, fk, source, parents)).fetchall():
-                raise mysql_error(1452, format_foreign_key(table, fk))
+                raise mysql_error(ER.NO_REFERENCED_ROW_2, format_foreign_key(table, fk))
 
 
 def _build_orphan_query(table: Table, fk: ForeignKey, children: str, parents: str) -> str:

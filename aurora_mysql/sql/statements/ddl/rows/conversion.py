@@ -23,7 +23,7 @@ from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_range, arrow_type
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
@@ -96,7 +96,7 @@ class RowConverter:
         if source is None and column.auto_increment:
             first = self._first_id + self.rows
             if count and first + count - 1 > max_auto_increment(column):
-                raise mysql_error(1467)
+                raise mysql_error(ER.AUTOINC_READ_FAILED)
             return pa.array(range(first, first + count), pa.uint64()).cast(kind, safe=False)
         if source is None:
             return pa.repeat(arrow_array([self.get_added_value(column)], kind)[0], count)
@@ -146,9 +146,13 @@ class RowConverter:
     def _refuse_nulls(self, array: pa.Array, column: Column) -> None:
         """Raise 1138 for the NULLs of a column that becomes NOT NULL. Without strict mode, warn instead."""
         if self._run.strict or column.type.name in GEOMETRY_TYPES:
-            raise mysql_error(1138)
+            raise mysql_error(ER.INVALID_USE_OF_NULL)
         for position in pc.indices_nonzero(array.is_null())[:_MAX_NULL_WARNINGS].to_pylist():
-            self._run.ctx.warn("Warning", 1265, mysql_error(1265, column.name, self.rows + position + 1).message)
+            self._run.ctx.warn(
+                "Warning",
+                ER.WARN_DATA_TRUNCATED,
+                mysql_error(ER.WARN_DATA_TRUNCATED, column.name, self.rows + position + 1).message,
+            )
 
     def refuse_implicit_defaults(self) -> None:
         """Raise 1292 if existing rows would get a zero date that sql_mode forbids, and 1138 if they need a geometry."""
@@ -157,7 +161,7 @@ class RowConverter:
             if not is_added or column.nullable or column.default is not None:
                 continue
             if column.type.name in GEOMETRY_TYPES:
-                raise mysql_error(1138)
+                raise mysql_error(ER.INVALID_USE_OF_NULL)
             # MySQL fills a new TIMESTAMP with zeros in every mode.
             is_checked = column.type.name in ("date", "datetime") and self._run.strict
             if (
@@ -166,7 +170,7 @@ class RowConverter:
                 and not self._run.dates.allow(zero)
             ):
                 text = f"Incorrect {column.type.name} value: '{zero}' for column '{column.name}' at row 1"
-                raise MySQLError(1292, "22007", text)
+                raise MySQLError(ER.TRUNCATED_WRONG_VALUE, "22007", text)
 
     def measure_growth_bytes(self) -> int:
         """Return how much a row can grow through the constants of added columns and the padding of BINARY."""
@@ -223,7 +227,7 @@ class RowConverter:
         """Return the value to store when the default expression of `column` gives NULL. Raises 1048."""
         if column.nullable:
             return None
-        error = mysql_error(1048, column.name)
+        error = mysql_error(ER.BAD_NULL_ERROR, column.name)
         if self._run.strict or column.type.name in GEOMETRY_TYPES:
             raise error
         self._run.ctx.warn("Warning", error.errno, error.message)

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import Catalog, Check, Column, ColumnType, Index
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import compile_select
@@ -111,7 +111,7 @@ def _store_values(
     convert = converter(column, strict=run.strict, zone=run.ctx.settings.tzinfo, table=table.name, dates=run.dates)
     for at, (row, (value,)) in enumerate(zip(rows, values, strict=True)):
         if value is None and not column.nullable:
-            raise mysql_error(1048, column.name)
+            raise mysql_error(ER.BAD_NULL_ERROR, column.name)
         stored = None if value is None else convert(value, rows_before + at + 1, run.ctx.warn)
         rows[at] = (*row[:position], stored, *row[position + 1 :])
 
@@ -127,4 +127,4 @@ async def validate_checks(run: DdlRun, table: Table, checks: Sequence[Check], ro
             await time_slice.yield_now()
         for check, value in zip(enforced, row, strict=True):
             if value is not None and not is_true(value):
-                raise mysql_error(3819, check.name)
+                raise mysql_error(ER.CHECK_CONSTRAINT_VIOLATED, check.name)

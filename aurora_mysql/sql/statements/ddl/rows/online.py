@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from aurora_mysql.engine.change_log import ChangeLog
 from aurora_mysql.engine.ddl_lock import AlterTurn
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import StageProgress
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -22,7 +22,6 @@ from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild, Validation
 logger = logging.getLogger(__name__)
 
 _WARMING_POLL_S = 0.02
-_DEADLOCK = 1213
 
 
 async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count: int) -> None:
@@ -94,7 +93,7 @@ async def _try_lock(turn: AlterTurn) -> bool:
     try:
         await turn.lock_table()
     except MySQLError as error:
-        if error.errno != _DEADLOCK:
+        if error.errno != ER.LOCK_DEADLOCK:
             raise
     return turn.has_table
 
@@ -132,10 +131,10 @@ def _add_progress(run: DdlRun, completed: int, estimated: int) -> None:
 
 def _check_can_continue(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     if run.ctx.kill_query:
-        raise mysql_error(1317)
+        raise mysql_error(ER.QUERY_INTERRUPTED)
     if not run.engine.is_writer:
-        raise mysql_error(1836)
+        raise mysql_error(ER.READ_ONLY_MODE)
     if not run.engine.is_current(work.old):
         raise StalePlanError(f"{work.old.database}.{work.old.name} has changed")
     if log.has_overflowed:
-        raise mysql_error(1799, "PRIMARY")
+        raise mysql_error(ER.INNODB_ONLINE_LOG_TOO_BIG, "PRIMARY")

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.values.converters import to_text
 from aurora_mysql.core._native import TextRows
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.result_types import NUM
 from aurora_mysql.sql.type_rules.result_coercion import has_documents, without_json_tags
@@ -59,7 +59,7 @@ class LineReader:
         lines, end, self._skip = TextRows.read_lines(text, self._delimiters, self._skip, is_last)
         self.incomplete_line = rest = text[end:]
         if len(rest) > self._limit_chars and len(rest.decode(errors=self.errors)) > self._limit_chars:
-            raise mysql_error(1153)
+            raise mysql_error(ER.NET_PACKET_TOO_LARGE)
         return lines
 
 

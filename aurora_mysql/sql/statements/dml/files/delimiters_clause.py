@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import astuple
 
 from aurora_mysql.catalog.collations.charsets import get_charset
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.dml.files.delimited import Delimiters
 
@@ -53,7 +53,7 @@ def parse_delimiters(cursor: TokenCursor, defaults: Delimiters | None = None) ->
         if not has_option:
             raise cursor.syntax_error()
     if len(enclosed) > 1 or len(escaped) > 1:
-        raise mysql_error(1083)
+        raise mysql_error(ER.WRONG_FIELD_TERMINATORS)
     return Delimiters(field_end, enclosed, optionally, escaped, line_start, line_end)
 
 

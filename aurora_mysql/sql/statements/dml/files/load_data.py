@@ -16,7 +16,7 @@ from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import LOAD_S3_ROLE
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.written_columns import bind_written_column
@@ -197,7 +197,7 @@ class LoadPlan:
         assert tx is not None
         load = self.load
         if load.local and not self.plan_ctx.services.variables.get("local_infile", ctx):
-            raise mysql_error(3948)
+            raise mysql_error(ER.CLIENT_LOCAL_FILES_DISABLED)
         await tx.use_table(load.table)
         ctx.id_from_function = 0
         loader = _Loader(self, ctx, tx)
@@ -386,20 +386,20 @@ class _Loader:
         """Pad or truncate a line with the wrong number of fields, and report 1261 or 1262."""
         if len(row) > self.width:
             if row[self.width :] != [""]:
-                self._report(mysql_error(1262, self.lines_read))
+                self._report(mysql_error(ER.WARN_TOO_MANY_RECORDS, self.lines_read))
             return row[: self.width]
         full = list(row)
         for field in self.load.fields[len(row) :]:
             if isinstance(field, str):
                 full.append(None)
                 continue
-            self._report(mysql_error(1261, self.lines_read))
+            self._report(mysql_error(ER.WARN_TOO_FEW_RECORDS, self.lines_read))
             empty = field.nullable and field.default is None
             full.append(None if empty or field.auto_increment else get_implicit_value(field, for_null=True))
         return full
 
     def _replace_null(self, column: Column) -> Value:
-        self._report(mysql_error(1263, column.name, self.lines_read))
+        self._report(mysql_error(ER.WARN_NULL_TO_NOTNULL, column.name, self.lines_read))
         return get_implicit_value(column, for_null=True)
 
     def _report(self, error: MySQLError) -> None:

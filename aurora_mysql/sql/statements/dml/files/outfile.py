@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import SELECT_S3_ROLE
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -112,7 +112,7 @@ class ExportPlan:
                     async for batch in result.rows:
                         count += await asyncio.to_thread(_write, file.fileno(), writer, batch)
             if self.delimiters is None and count > 1:
-                raise mysql_error(1172)
+                raise mysql_error(ER.TOO_MANY_ROWS)
             partial.chmod(0o640)
             _publish(partial, path, self.filename)
         finally:
@@ -132,4 +132,4 @@ def _publish(partial: Path, path: Path, name: str) -> None:
     try:
         os.link(partial, path)
     except FileExistsError:
-        raise mysql_error(1086, name) from None
+        raise mysql_error(ER.FILE_EXISTS_ERROR, name) from None

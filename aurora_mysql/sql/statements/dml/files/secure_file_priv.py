@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 
@@ -13,11 +13,11 @@ def resolve_secure_path(name: str, plan_ctx: PlanContext, ctx: SessionContext) -
     """Resolve `name` and its links. Raises 1290 if `secure_file_priv` is not set or the file is outside it."""
     directory = plan_ctx.services.variables.get("secure_file_priv", ctx)
     if not directory:
-        raise mysql_error(1290, "--secure-file-priv")
+        raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--secure-file-priv")
     base = Path(str(directory)).resolve()
     path = (base / name).resolve()
     if not path.is_relative_to(base):
-        raise mysql_error(1290, "--secure-file-priv")
+        raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--secure-file-priv")
     return path
 
 
@@ -27,9 +27,9 @@ def resolve_input_file(name: str, plan_ctx: PlanContext, ctx: SessionContext) ->
     try:
         path.stat()
     except OSError as error:
-        raise mysql_error(13, name, error.errno, error.strerror) from None
+        raise mysql_error(ER.EE_STAT, name, error.errno, error.strerror) from None
     if not path.is_file():
-        raise mysql_error(1085, name)
+        raise mysql_error(ER.TEXTFILE_NOT_READABLE, name)
     return path
 
 
@@ -37,5 +37,5 @@ def resolve_output_file(name: str, plan_ctx: PlanContext, ctx: SessionContext) -
     """Return the path of a file to create. Raises 1290, or 1086 if it exists."""
     path = resolve_secure_path(name, plan_ctx, ctx)
     if path.exists():
-        raise mysql_error(1086, name)
+        raise mysql_error(ER.FILE_EXISTS_ERROR, name)
     return path

@@ -11,7 +11,7 @@ from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, w
 from aurora_mysql.catalog.model import CatalogDelta, Column, Table
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.value_types import JsonNode
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
@@ -61,11 +61,11 @@ def _parse_request(cur: TokenCursor) -> _Request:
         request.data = cur.expect_string()
     cur.expect_end()
     if not 1 <= request.bucket_count <= MAX_BUCKETS:
-        raise mysql_error(1690, "Number of buckets", "ANALYZE TABLE")
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "Number of buckets", "ANALYZE TABLE")
     seen = set()
     for name in request.columns:
         if name.lower() in seen:
-            raise mysql_error(1060, name)
+            raise mysql_error(ER.DUP_FIELDNAME, name)
         seen.add(name.lower())
     return request
 
@@ -78,9 +78,11 @@ def _find_errors(run: DdlRun, key: tuple[str, str], request: _Request) -> list[s
         if request.drops:
             return [_NOT_FOUND.format(name) for name in sorted(request.columns)]
         is_view = key in run.catalog.views
-        return ["Cannot create histogram statistics for a view." if is_view else mysql_error(1146, *key).message]
+        return [
+            "Cannot create histogram statistics for a view." if is_view else mysql_error(ER.NO_SUCH_TABLE, *key).message
+        ]
     if run.ctx.table_locks and key not in run.ctx.table_locks:
-        return [mysql_error(1100, key[1]).message]
+        return [mysql_error(ER.TABLE_NOT_LOCKED, key[1]).message]
     if request.data is not None and len(request.columns) > 1:
         return ["Only one column can be specified while modifying histogram statistics with JSON data."]
     return []

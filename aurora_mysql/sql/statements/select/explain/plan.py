@@ -18,7 +18,7 @@ from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
@@ -40,7 +40,7 @@ from aurora_mysql.util.json_types import JsonValue
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
 
-_INTERRUPTIONS = (1205, 1213, 1317, 1815, 3024)
+_INTERRUPTIONS = (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK, ER.QUERY_INTERRUPTED, ER.INTERNAL_ERROR, ER.QUERY_TIMEOUT)
 _TEXT = ColumnType("varchar", 255, charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
 _COLUMNS: list[tuple[str, ColumnType]] = [
     ("id", ColumnType("bigint", unsigned=True)),
@@ -205,9 +205,9 @@ def plan_explain(
     """
     form = form.upper()
     if form not in ("TRADITIONAL", "TREE", "JSON"):
-        raise mysql_error(1791, form)
+        raise mysql_error(ER.UNKNOWN_EXPLAIN_FORMAT, form)
     if not isinstance(ast, exp.Query):
-        raise mysql_error(1064, "EXPLAIN", 1)
+        raise mysql_error(ER.PARSE_ERROR, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)
     query = _compile(ast, plan_ctx, analyze=analyze)
     if analyze and query[0].stored_calls:

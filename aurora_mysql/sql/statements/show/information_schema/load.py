@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import chain, islice
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.load_history.history_file import HOUR, MINUTE, round_down
 from aurora_mysql.load_history.model import Period
 from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid, Histories
@@ -35,7 +35,6 @@ ListRows = Callable[[Period, Callable[[float], dt.datetime]], Iterator[Row]]
 MAX_ROWS = 100_000
 #: The tables have minutes for at least this long, and hours before that.
 _MINUTES_S = 24 * HOUR
-_WARNING = 1105
 
 
 def _list_load(period: Period, convert: Callable[[float], dt.datetime]) -> Iterator[Row]:
@@ -83,7 +82,7 @@ def _read_rows(histories: Histories, list_rows: ListRows, ctx: SessionContext, p
 
     def read(grid: Grid) -> Iterator[Row]:
         if ctx.kill_query:
-            raise mysql_error(1317)
+            raise mysql_error(ER.QUERY_INTERRUPTED)
         periods = sorted(histories.read(instances, grid, problems), key=lambda period: -period.start_s)
         return chain.from_iterable(list_rows(period, convert) for period in periods)
 
@@ -99,9 +98,11 @@ async def _load_rows(list_rows: ListRows, ctx: SessionContext, services: Instanc
     async with services.load_read_lock:
         rows = await asyncio.to_thread(_read_rows, services.load_histories, list_rows, ctx, problems)
     for instance, problem in problems.items():
-        ctx.warn("Warning", _WARNING, f"Data of {instance} is missing: {problem}")
+        ctx.warn("Warning", ER.UNKNOWN_ERROR, f"Data of {instance} is missing: {problem}")
     if len(rows) > MAX_ROWS:
-        ctx.warn("Warning", _WARNING, f"Only the newest {MAX_ROWS} rows are shown; `aurora-mysql load` reads all")
+        ctx.warn(
+            "Warning", ER.UNKNOWN_ERROR, f"Only the newest {MAX_ROWS} rows are shown; `aurora-mysql load` reads all"
+        )
     return rows[:MAX_ROWS]
 
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable
 from typing import TypeVar
 
-from aurora_mysql.errors import ConfigError, MySQLError, mysql_error
+from aurora_mysql.errors import ER, ConfigError, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.buckets.access import BucketAccess, ObjectName, try_parse_uri
 from aurora_mysql.storage.buckets.client import Bucket
@@ -18,7 +18,7 @@ _MAX_SHOWN_CHARS = 200
 
 
 def s3_error(message: str) -> MySQLError:
-    return mysql_error(63985, message)
+    return mysql_error(ER.S3_API_ERROR, message)
 
 
 class S3Requests:
@@ -63,7 +63,7 @@ class S3Requests:
             if not ctx.kill_query:
                 await asyncio.wait([future])
             if not future.done() or future.cancelled():
-                raise mysql_error(1317)
+                raise mysql_error(ER.QUERY_INTERRUPTED)
             return future.result()
         except OSError as error:
             raise s3_error(error.strerror or str(error).partition("\n")[0]) from None
