@@ -9,19 +9,19 @@ from contextlib import asynccontextmanager
 from functools import partial
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.lock_names import SCHEMA_LOCK, name_metadata_lock, name_schema_change_lock
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 
-_RESOURCE = ("schema",)
 #: Later requests for a table queue behind an exclusive one, so a change that yields to them asks only briefly.
 _BRIEF_WAIT_S, _PAUSE_S = 0.05, 0.5
 _Name = tuple[str, str]
 
 
 def holds_ddl_lock(engine: EngineState, ctx: ClientSession) -> bool:
-    return any(session_id == ctx.session_id for session_id, _ in engine.locks.native.list_holders(_RESOURCE))
+    return any(session_id == ctx.session_id for session_id, _ in engine.locks.native.list_holders(SCHEMA_LOCK))
 
 
 class AlterTurn:
@@ -83,7 +83,7 @@ class DdlLock:
         def list_unlocked(owner: LockOwner) -> list[Table]:
             groups = ([t for name in group if (t := engine.catalog.tables.get(name))] for group in (names, later_names))
             tables = [table for group in groups for table in sorted(group, key=lambda t: t.id)]
-            return [table for table in tables if engine.locks.get_mode(owner, ("m", table.id)) != "X"]
+            return [table for table in tables if engine.locks.get_mode(owner, name_metadata_lock(table.id)) != "X"]
 
         if self._session is ctx and self._owner is not None:
             await self._lock_more_tables(self._owner, ctx, list_unlocked(self._owner), timeout_s)
@@ -118,7 +118,7 @@ class DdlLock:
             if ctx.table_locks:
                 await turn.lock_table()
             else:
-                await self._engine.locks.acquire(owner, ("schema", table.id), "X", timeout_s)
+                await self._engine.locks.acquire(owner, name_schema_change_lock(table.id), "X", timeout_s)
                 self._require_current(table)
             yield turn
 
@@ -139,12 +139,12 @@ class DdlLock:
             self._engine.locks.release_all(owner)
 
     async def _acquire(self, owner: LockOwner, ctx: ClientSession, timeout_s: float) -> None:
-        await self._engine.locks.acquire(owner, _RESOURCE, "X", timeout_s)
+        await self._engine.locks.acquire(owner, SCHEMA_LOCK, "X", timeout_s)
         self._owner, self._session = owner, ctx
 
     def _release(self, owner: LockOwner) -> None:
         self._owner = self._session = None
-        self._engine.locks.release(owner, _RESOURCE)
+        self._engine.locks.release(owner, SCHEMA_LOCK)
 
     async def _lock_more_tables(
         self, owner: LockOwner, ctx: ClientSession, tables: Sequence[Table], timeout_s: float
@@ -172,16 +172,19 @@ class DdlLock:
             self._require_current(table)
 
     def _try_lock_table(self, owner: LockOwner, ctx: ClientSession, table: Table) -> bool:
-        locks, turn = self._engine.locks, ("schema", table.id)
+        locks, turn = self._engine.locks, name_schema_change_lock(table.id)
         if self._needs_turn(owner, ctx, table):
             if not locks.try_acquire(owner, turn, "S"):
                 return False
             locks.release(owner, turn)
-        return locks.try_acquire(owner, ("m", table.id), "X")
+        return locks.try_acquire(owner, name_metadata_lock(table.id), "X")
 
     def _needs_turn(self, owner: LockOwner, ctx: ClientSession, table: Table) -> bool:
         """Return False if the owner has the turn or the table, for which a running ALTER TABLE may be waiting."""
-        held = (self._engine.locks.get_mode(owner, (kind, table.id)) for kind in ("schema", "m"))
+        held = (
+            self._engine.locks.get_mode(owner, one)
+            for one in (name_schema_change_lock(table.id), name_metadata_lock(table.id))
+        )
         return not ctx.table_locks and not any(held)
 
     async def _lock_table(
@@ -194,18 +197,18 @@ class DdlLock:
             )
         if self._needs_turn(owner, ctx, table):
             # A request for the metadata lock would stop the table's clients until a running ALTER TABLE ends.
-            await locks.acquire(owner, ("schema", table.id), "S", timeout_s)
-            locks.release(owner, ("schema", table.id))
+            await locks.acquire(owner, name_schema_change_lock(table.id), "S", timeout_s)
+            locks.release(owner, name_schema_change_lock(table.id))
         end_s = time.monotonic() + timeout_s
         while ctx.yields_to_clients and end_s - time.monotonic() > _BRIEF_WAIT_S:
             try:
-                await locks.acquire(owner, ("m", table.id), "X", _BRIEF_WAIT_S)
+                await locks.acquire(owner, name_metadata_lock(table.id), "X", _BRIEF_WAIT_S)
                 return
             except MySQLError as error:
                 if error.errno != ER.LOCK_WAIT_TIMEOUT:
                     raise
             await asyncio.sleep(_PAUSE_S)
-        await locks.acquire(owner, ("m", table.id), "X", max(end_s - time.monotonic(), _BRIEF_WAIT_S))
+        await locks.acquire(owner, name_metadata_lock(table.id), "X", max(end_s - time.monotonic(), _BRIEF_WAIT_S))
 
     def _require_current(self, table: Table) -> None:
         if self._engine.catalog.tables_by_id.get(table.id) is not table:

@@ -26,8 +26,8 @@ from aurora_mysql.catalog.duckdb_schema import (
 from aurora_mysql.catalog.model import DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, StoredIn, Table
 from aurora_mysql.catalog.postgresql import PostgresqlObject
 from aurora_mysql.catalog.postgresql_references import list_definitions, may_use_missing
+from aurora_mysql.core.lock_names import Resource, name_metadata_lock
 from aurora_mysql.engine.client_session import NoSession
-from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.private_catalog import PrivateCatalog, merge_deltas
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.read_view import take_view
@@ -191,7 +191,7 @@ class SchemaDraft:
 
     async def _keep_locks(self, tables: Iterable[Table]) -> None:
         for table in tables:
-            await self.keep_lock(("m", table.id))
+            await self.keep_lock(name_metadata_lock(table.id))
 
     async def keep_lock(self, resource: Resource) -> None:
         """Hold an exclusive lock until the changes are public or undone."""

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from aurora_mysql.core.lock_names import LockKind
 from aurora_mysql.core.types import LockEntry, NativeRecord
 from aurora_mysql.engine.locks import report
 from aurora_mysql.engine.waits import Wait
@@ -32,10 +33,10 @@ from aurora_mysql.sql.statements.show.information_schema.locks import describe_r
 #: The first participants of a longer cycle are kept.
 MAX_PARTICIPANTS = 6
 _LOCK_WAITS = {
-    "m": Wait.METADATA_LOCK,
-    "schema": Wait.METADATA_LOCK,
-    "global": Wait.METADATA_LOCK,
-    "n": Wait.NAMED_LOCK,
+    LockKind.METADATA: Wait.METADATA_LOCK,
+    LockKind.SCHEMA: Wait.METADATA_LOCK,
+    LockKind.GLOBAL: Wait.METADATA_LOCK,
+    LockKind.NAMED: Wait.NAMED_LOCK,
 }
 #: The ages of a statement and of its transaction are measured at slightly different times.
 _CLOCK_SLACK_S = 0.1
@@ -159,15 +160,15 @@ def _describe_lock(services: InstanceServices, entry: LockEntry) -> str:
     kind, *values = entry.resource
     table, _, index, key = describe_resource(entry.resource, services.engine.catalog)
     name = "a table" if table is None else f"{table.database}.{table.name}"
-    if kind == "n":
+    if kind == LockKind.NAMED:
         text = f"the name {values[0]!r}"
-    elif kind == "global":
+    elif kind == LockKind.GLOBAL:
         text = "the global read lock"
-    elif kind == "schema" and table is None:
+    elif kind == LockKind.SCHEMA and table is None:
         text = f"the name {'.'.join(map(str, values))}" if values else "the turn among schema changes"
-    elif kind in ("m", "schema"):
+    elif kind in (LockKind.METADATA, LockKind.SCHEMA):
         text = f"the definition of {name}"
-    elif kind in ("r", "u") and key is not None:
+    elif kind in (LockKind.ROW, LockKind.UNIQUE) and key is not None:
         text = f"the row of {name} with {index} = {key}"
     else:
         text = f"a gap between rows of {name}" if entry.mode in ("G", "I") else f"the rows of {name}"

@@ -7,9 +7,9 @@ from weakref import WeakKeyDictionary, ref
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.postgresql import PostgresqlObject, is_temporary_name
+from aurora_mysql.core.lock_names import Resource, name_metadata_lock, name_user_lock
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.names import read_annotations, read_start
@@ -168,7 +168,7 @@ def get_counters(engine: Engine) -> SequenceCounters:
 
 def name_lock(sequence: AnySequence) -> Resource:
     """Return the lock that a transaction holds while it changes a sequence. GET_LOCK takes only lower-case names."""
-    return ("m", sequence.id) if isinstance(sequence, Table) else ("n", f"SEQUENCE {sequence.id}")
+    return name_metadata_lock(sequence.id) if isinstance(sequence, Table) else name_user_lock(f"SEQUENCE {sequence.id}")
 
 
 def get_name(sequence: AnySequence) -> str:

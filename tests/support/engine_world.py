@@ -14,11 +14,12 @@ import pytest
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
+from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import make_normalizer
-from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
+from aurora_mysql.engine.locks.manager import LockManager, LockOwner
 from aurora_mysql.engine.locks.report import list_held, list_waits
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.transaction.locking import acquire_lock, get_for_update, lock_keys, lock_table

@@ -8,8 +8,9 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.engine.locks.manager import LockManager, Resource, next_session_id
+from aurora_mysql.engine.locks.manager import LockManager, next_session_id
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.transaction.transaction import Mark
 from aurora_mysql.redo.record import Row, TableChange

@@ -5,10 +5,9 @@ As in MySQL, schema changes and LOCK TABLES ... WRITE block it until they end.
 
 from __future__ import annotations
 
+from aurora_mysql.core.lock_names import GLOBAL_READ_LOCK
 from aurora_mysql.engine.locks.manager import LockingSession, LockManager, LockOwner
 from aurora_mysql.errors import ER, mysql_error
-
-_RESOURCE = ("global",)
 
 
 class GlobalReadLock:
@@ -23,18 +22,18 @@ class GlobalReadLock:
         Raises:
             MySQLError: 1205, 1213, 1317.
         """
-        await self._locks.acquire(owner, _RESOURCE, "S", timeout_s)
+        await self._locks.acquire(owner, GLOBAL_READ_LOCK, "S", timeout_s)
 
     def release(self, owner: LockOwner) -> None:
-        self._locks.release(owner, _RESOURCE)
+        self._locks.release(owner, GLOBAL_READ_LOCK)
 
     @property
     def is_requested(self) -> bool:
         """True if a session holds the lock or waits for it."""
-        return not self._locks.is_free(_RESOURCE, "IX")
+        return not self._locks.is_free(GLOBAL_READ_LOCK, "IX")
 
     def is_held_by(self, session: LockingSession) -> bool:
-        holders = self._locks.native.list_holders(_RESOURCE)
+        holders = self._locks.native.list_holders(GLOBAL_READ_LOCK)
         return any(session_id == session.session_id and mode != "IX" for session_id, mode in holders)
 
     async def acquire_write_intent(self, owner: LockOwner, timeout_s: float) -> None:
@@ -45,11 +44,11 @@ class GlobalReadLock:
         """
         if self.is_held_by(owner.session):
             raise mysql_error(ER.CANT_UPDATE_WITH_READLOCK)
-        await self._locks.acquire(owner, _RESOURCE, "IX", timeout_s)
+        await self._locks.acquire(owner, GLOBAL_READ_LOCK, "IX", timeout_s)
 
     def release_write_intent(self, owner: LockOwner) -> None:
-        if self._locks.get_mode(owner, _RESOURCE) == "IX":
-            self._locks.release(owner, _RESOURCE)
+        if self._locks.get_mode(owner, GLOBAL_READ_LOCK) == "IX":
+            self._locks.release(owner, GLOBAL_READ_LOCK)
 
     async def wait_until_unlocked(self, owner: LockOwner, timeout_s: float) -> None:
         """Wait until the read lock is free. Called before each write and commit.
@@ -59,7 +58,7 @@ class GlobalReadLock:
         """
         if not self.is_requested:
             return
-        holds = self._locks.get_mode(owner, _RESOURCE)
+        holds = self._locks.get_mode(owner, GLOBAL_READ_LOCK)
         await self.acquire_write_intent(owner, timeout_s)
         if holds is None:
-            self._locks.release(owner, _RESOURCE)
+            self._locks.release(owner, GLOBAL_READ_LOCK)

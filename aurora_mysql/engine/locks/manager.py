@@ -1,16 +1,6 @@
 """The event loop's access to the core's lock manager, with waits that time out and that KILL ends.
 
-`core/native/src/locks/mod.rs` states the rules. A resource is a tuple of a kind and its values:
-
-| Resource | Locks |
-|---|---|
-| `("r", table id, key)` | A row, by its normalized primary key |
-| `("u", table id, index name, values)` | A normalized value of a unique index |
-| `("t", table id)`, `("m", table id)` | A table's rows, and its definition |
-| `("q", table id)` | A turn among the statements that read the table and then insert into it |
-| `("schema", table id)` | A turn among the schema changes of one table |
-| `("schema", database)`, `("schema", database, name)` | The name of a database, and of a new table or view |
-| `("n", name)`, `("global",)`, `("schema",)` | GET_LOCK, the global read lock, and a turn among schema changes |
+`core/native/src/locks/mod.rs` states the rules. `core/lock_names.py` names the resources.
 """
 
 from __future__ import annotations
@@ -20,16 +10,15 @@ import itertools
 import logging
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 from weakref import WeakValueDictionary
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.core.types import LockMode, LockStatistics
 from aurora_mysql.errors import ER, mysql_error
 
 log = logging.getLogger(__name__)
-
-Resource = tuple[Any, ...]
 
 #: Returns a number that identifies a new session in the core.
 next_session_id = itertools.count(1).__next__

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.lock_names import name_table_lock
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import count_locks
@@ -34,7 +35,7 @@ async def escalate_locks(tx: Transaction, *tables: Table) -> None:
     if may_wait:
         tx.locks_at_escalation = count
     locks = tx.engine.locks
-    for resource in [("t", table.id) for table in tables]:
+    for resource in [name_table_lock(table.id) for table in tables]:
         if (held := locks.get_mode(tx.owner, resource)) not in ("IS", "IX"):
             continue
         mode: LockMode = "X" if held == "IX" else "S"

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
+from aurora_mysql.core.lock_names import Resource, name_insert_queue_lock, name_row_lock, name_table_lock
 from aurora_mysql.core.types import WRITE_MODES, LockMode
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.row_reads import read_latest
@@ -87,7 +87,7 @@ async def lock_keys(
         some = keys[start : start + _LOCKS_PER_SLICE if start else 1]
         if time_slice.is_over():
             await time_slice.yield_now()
-        resources = [("r", table.id, normalize(key)) for key in some]
+        resources = [name_row_lock(table.id, normalize(key)) for key in some]
         if locked and locks.try_acquire_all(owner, resources, mode):
             locked += some
             continue
@@ -110,9 +110,9 @@ async def _lock_key(
     if table.temporary:
         return normal
     try:
-        await acquire_lock(tx, ("t", table.id), _get_intention(mode), nowait=nowait or skip_locked)
+        await acquire_lock(tx, name_table_lock(table.id), _get_intention(mode), nowait=nowait or skip_locked)
         if not has_whole_table(tx, table, mode):
-            await acquire_lock(tx, ("r", table.id, normal), mode, nowait=nowait or skip_locked)
+            await acquire_lock(tx, name_row_lock(table.id, normal), mode, nowait=nowait or skip_locked)
     except MySQLError as error:
         if skip_locked and error.errno == ER.LOCK_NOWAIT:
             return None
@@ -129,32 +129,32 @@ async def lock_table(tx: Transaction, table: Table, mode: LockMode) -> None:
     if not table.temporary:
         check_writer(tx, table, mode)
         await tx.use_table(table)
-        await acquire_lock(tx, ("t", table.id), mode)
+        await acquire_lock(tx, name_table_lock(table.id), mode)
 
 
 async def lock_whole_table(tx: Transaction, table: Table, mode: LockMode, *, nowait: bool = False) -> None:
     """Lock all rows and gaps of a table in `mode`. Raises 1205, 1213, 1317, or with `nowait` 3572."""
     check_writer(tx, table, mode)
     await tx.use_table(table)
-    await acquire_lock(tx, ("t", table.id), "X" if mode in WRITE_MODES else "S", nowait=nowait)
+    await acquire_lock(tx, name_table_lock(table.id), "X" if mode in WRITE_MODES else "S", nowait=nowait)
 
 
 def try_lock_whole_table(tx: Transaction, table: Table, mode: LockMode = "X") -> bool:
     """Lock all rows of a table in `mode`, unless that needs a wait."""
     check_writer(tx, table, mode)
-    return tx.engine.locks.try_acquire(tx.owner, ("t", table.id), "X" if mode in WRITE_MODES else "S")
+    return tx.engine.locks.try_acquire(tx.owner, name_table_lock(table.id), "X" if mode in WRITE_MODES else "S")
 
 
 def has_whole_table(tx: Transaction, table: Table, mode: LockMode = "X") -> bool:
     """Return whether the transaction's lock on the table covers locks in `mode` on its rows."""
-    held = tx.engine.locks.get_mode(tx.owner, ("t", table.id))
+    held = tx.engine.locks.get_mode(tx.owner, name_table_lock(table.id))
     return held == "X" or (held == "S" and mode not in WRITE_MODES)
 
 
 def has_write_locks(tx: Transaction, table: Table, keys: Sequence[KeyValues]) -> bool:
     """Return whether the transaction has a lock on the row of each key that lets it change the row."""
     get_mode, normalize = tx.engine.locks.get_mode, tx.engine.keys_of(table).values_key
-    return all(get_mode(tx.owner, ("r", table.id, normalize(key))) in WRITE_MODES for key in keys)
+    return all(get_mode(tx.owner, name_row_lock(table.id, normalize(key))) in WRITE_MODES for key in keys)
 
 
 def count_locks(tx: Transaction) -> int:
@@ -189,11 +189,15 @@ async def queue_for_table(tx: Transaction, table: Table) -> AsyncIterator[None]:
     loop milliseconds. A transaction that already has locks in the table doesn't queue, because the statement before it
     may be waiting for them.
     """
-    if table.temporary or not tx.locks_ranges or tx.engine.locks.get_mode(tx.owner, ("t", table.id)) is not None:
+    if (
+        table.temporary
+        or not tx.locks_ranges
+        or tx.engine.locks.get_mode(tx.owner, name_table_lock(table.id)) is not None
+    ):
         yield
         return
-    await acquire_lock(tx, ("q", table.id), "X")
+    await acquire_lock(tx, name_insert_queue_lock(table.id), "X")
     try:
         yield
     finally:
-        tx.engine.locks.release(tx.owner, ("q", table.id))
+        tx.engine.locks.release(tx.owner, name_insert_queue_lock(table.id))

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
 from aurora_mysql.core import _native
+from aurora_mysql.core.lock_names import LockKind, name_metadata_lock, name_row_lock, name_unique_lock
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.report import list_held
@@ -113,8 +114,10 @@ class Transaction:
         # MySQL locks the tables of a locked table's triggers in advance. Here they are locked when they are used.
         if ctx.table_locks and not ctx.busy_tables and (table.database, table.name) not in ctx.table_locks:
             raise mysql_error(ER.TABLE_NOT_LOCKED, table.name)
-        if engine.is_writer and not engine.locks.try_acquire(self.owner, ("m", table.id), "S"):
-            await engine.locks.acquire(self.owner, ("m", table.id), "S", engine.get_metadata_timeout_s(ctx))
+        if engine.is_writer and not engine.locks.try_acquire(self.owner, name_metadata_lock(table.id), "S"):
+            await engine.locks.acquire(
+                self.owner, name_metadata_lock(table.id), "S", engine.get_metadata_timeout_s(ctx)
+            )
         if not engine.is_current(table):
             if table.id in engine.crashed:
                 raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
@@ -184,10 +187,10 @@ class Transaction:
         """Release the locks that were taken after `mark` on the key and the unique values of an unwritten row."""
         keys, release = self.engine.keys_of(table), self.engine.locks.release
         if len(row) == len(table.columns):  # a new row may lack its hidden key
-            release(self.owner, ("r", table.id, keys.row_key(row)), mark[1])
+            release(self.owner, name_row_lock(table.id, keys.row_key(row)), mark[1])
         for name, get_value in keys.unique.items():
             if (value := get_value(row)) is not None:
-                release(self.owner, ("u", table.id, name, value), mark[1])
+                release(self.owner, name_unique_lock(table.id, name, value), mark[1])
 
     def savepoint(self, name: str) -> None:
         """Set a savepoint, and remove an older one of that name."""
@@ -205,7 +208,7 @@ class Transaction:
 
         def release() -> Iterator[None]:
             for number, entry in enumerate(list_held(locks, self.id, mark), 1):
-                if entry.resource[0] in ("r", "u"):
+                if entry.resource[0] in (LockKind.ROW, LockKind.UNIQUE):
                     locks.release(self.owner, entry.resource, mark)
                 if not number % SLICE_ROWS:
                     yield

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Iterator, Sequence
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.lock_names import name_row_lock, name_unique_lock
 from aurora_mysql.core.types import STORED_MODES
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.keys import TableKeys
@@ -93,5 +94,5 @@ def _list_locks(keys: TableKeys, row: Row, old: Row | None) -> Iterator[HeldLock
         value, old_value = unique_of(row), None if old is None else unique_of(old)
         if value != old_value:
             keeps_keys = False
-            yield from ((("u", table_id, name, one), "X") for one in (value, old_value) if one is not None)
-    yield ("r", table_id, keys.row_key(row)), STORED_MODES["U" if keeps_keys else "X"]
+            yield from ((name_unique_lock(table_id, name, one), "X") for one in (value, old_value) if one is not None)
+    yield name_row_lock(table_id, keys.row_key(row)), STORED_MODES["U" if keeps_keys else "X"]

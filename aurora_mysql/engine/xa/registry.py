@@ -16,6 +16,7 @@ from contextlib import asynccontextmanager
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
+from aurora_mysql.core.lock_names import LockKind, name_table_lock
 from aurora_mysql.core.types import STORED_MODES, WRITE_MODES, LockMode
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.locks.report import list_held
@@ -62,7 +63,7 @@ MAX_TOTAL_ROWS, MAX_TOTAL_BYTES = 500_000, 256 << 20
 #: A large transaction's write set moves to disk from this size on, because it may stay prepared for long.
 _SPILL_FROM_BYTES = 1 << 20
 #: The locks that are stored: on rows, unique values, tables and metadata. As in InnoDB, gap locks are not.
-_STORED_LOCKS = ("r", "u", "t", "m")
+_STORED_LOCKS = (LockKind.ROW, LockKind.UNIQUE, LockKind.TABLE, LockKind.METADATA)
 _WHOLE_TABLE_MODES: dict[LockMode, LockMode] = {"IS": "S", "IX": "X"}
 
 
@@ -114,7 +115,7 @@ class XaRegistry:
             found.update(key for key in (*loaded.deletes, *map(pick_key, loaded.upserts)) if key in keys)
 
         for prepared in list(self._prepared.values()):
-            if self._engine.locks.get_mode(prepared.transaction.owner, ("t", table.id)) not in WRITE_MODES:
+            if self._engine.locks.get_mode(prepared.transaction.owner, name_table_lock(table.id)) not in WRITE_MODES:
                 continue
             # The pieces of a local transaction may vanish at any time, and its locks protect its rows.
             for change in await self._read_changes(prepared) if prepared.shares_locks else prepared.changes:
@@ -167,7 +168,7 @@ class XaRegistry:
         if not self._fits_inline(rows, sum(map(measure_change, changes)) // _MAX_SHRINKAGE):
             return None
         locks = await _list_stored_locks(transaction, _STORED_LOCKS)
-        if is_replicated and any(resource[0] == "t" and mode in ("S", "X") for resource, mode in locks):
+        if is_replicated and any(resource[0] == LockKind.TABLE and mode in ("S", "X") for resource, mode in locks):
             return None  # Only the state of a large transaction records that it shares its locks.
         data, size_bytes = await asyncio.to_thread(encode_state, PreparedState(changes, locks), yield_gil)
         return (data, size_bytes, rows + len(locks)) if self._fits_inline(rows + len(locks), size_bytes) else None
@@ -291,10 +292,13 @@ async def _encode_large(
     transaction: Transaction, changes: Sequence[TableChange], pieces: Sequence[TableChange], is_replicated: bool
 ) -> tuple[bytes, int, int]:
     """Return the state of a transaction whose `changes` are in `pieces`, its raw size and its weight."""
-    engine, held = transaction.engine, await _list_stored_locks(transaction, ("t", "m"))
+    engine, held = transaction.engine, await _list_stored_locks(transaction, (LockKind.TABLE, LockKind.METADATA))
     if sum(map(measure_change, changes)) >= _SPILL_FROM_BYTES:
         await spill_rows(transaction)
-    locks = [(resource, _WHOLE_TABLE_MODES.get(mode, mode) if resource[0] == "t" else mode) for resource, mode in held]
+    locks = [
+        (resource, _WHOLE_TABLE_MODES.get(mode, mode) if resource[0] == LockKind.TABLE else mode)
+        for resource, mode in held
+    ]
     tables = [engine.catalog.tables_by_id[table_id] for table_id in {change.table_id for change in changes}]
     keyless = [table for table in tables if engine.keys_of(table).has_hidden_key]
     hidden_keys = [(table.id, engine.auto_increment.next_hidden_key(table)) for table in keyless]

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from aurora_mysql.core.lock_names import name_user_lock
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner
@@ -45,7 +46,7 @@ class AdvisoryLocks:
                 raise PgError("53200", f"a session may hold {MAX_ADVISORY_LOCKS} advisory locks at most")
             if hold.mode not in self._owners:
                 self._owners[hold.mode] = self._locks.create_owner(self._ctx)
-            owner, resource = self._owners[hold.mode], ("n", hold.name)
+            owner, resource = self._owners[hold.mode], name_user_lock(hold.name)
             if timeout_s is not None:
                 await self._locks.acquire(owner, resource, hold.mode, timeout_s or _FOREVER_S)
             elif not self._locks.try_acquire(owner, resource, hold.mode):
@@ -85,4 +86,4 @@ class AdvisoryLocks:
         self._counts[hold] -= count
         if not self._counts[hold]:
             del self._counts[hold]
-            self._locks.release(self._owners[hold.mode], ("n", hold.name))
+            self._locks.release(self._owners[hold.mode], name_user_lock(hold.name))

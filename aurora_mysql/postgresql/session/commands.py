@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.lock_names import name_table_lock
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.locking import acquire_lock, check_writer
 from aurora_mysql.postgresql.errors import PgError, unsupported
@@ -266,7 +267,7 @@ async def _lock(command: _Command) -> Outcome:
             await transaction.use_table(source)
             if mode is not None:
                 check_writer(transaction, source, mode)
-                await acquire_lock(transaction, ("t", source.id), mode, nowait=is_nowait)
+                await acquire_lock(transaction, name_table_lock(source.id), mode, nowait=is_nowait)
     return Outcome("LOCK TABLE")
 
 

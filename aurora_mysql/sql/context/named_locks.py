@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.core.lock_names import UserLock, name_user_lock
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.state import EngineState
@@ -15,12 +16,12 @@ _MAX_NAME_CHARS = 64
 _FOREVER_S = 365 * 86400.0
 
 
-def _resource(name: Value) -> tuple[str, str]:
+def _resource(name: Value) -> UserLock:
     """Return the lock resource for a case-insensitive name. Raises 3057 for an invalid name."""
     text = "" if name is None else name.decode("utf-8", "replace") if isinstance(name, bytes) else str(name)
     if not text or len(text) > _MAX_NAME_CHARS:
         raise mysql_error(ER.USER_LOCK_WRONG_NAME, "NULL" if name is None else text)
-    return "n", text.lower()
+    return name_user_lock(text.lower())
 
 
 def session_owner(engine: EngineState, ctx: SessionContext) -> LockOwner:
@@ -73,7 +74,7 @@ def release_all_locks(engine: Engine, ctx: SessionContext) -> int:
     """Release the session's named locks and return how many acquisitions that undid."""
     count = sum(ctx.named_locks.values())
     for name in ctx.named_locks:
-        engine.locks.release(session_owner(engine, ctx), ("n", name))
+        engine.locks.release(session_owner(engine, ctx), name_user_lock(name))
     ctx.named_locks.clear()
     return count
 

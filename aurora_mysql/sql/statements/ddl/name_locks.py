@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 
+from aurora_mysql.core.lock_names import name_database_lock, name_new_table_lock
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.ddl_lock import holds_ddl_lock
@@ -42,9 +43,9 @@ async def reserve_names(
     try:
         await engine.global_read_lock.acquire_write_intent(owner, timeout_s)
         for database in sorted({*databases, *(database for database, _ in tables)}):
-            await engine.locks.acquire(owner, ("schema", database), database_mode, timeout_s)
+            await engine.locks.acquire(owner, name_database_lock(database), database_mode, timeout_s)
         for name in sorted(tables):
-            await engine.locks.acquire(owner, ("schema", *name), "X", timeout_s)
+            await engine.locks.acquire(owner, name_new_table_lock(*name), "X", timeout_s)
         yield
     finally:
         engine.locks.release_all(owner)

@@ -6,6 +6,7 @@ import datetime as dt
 import time
 from collections.abc import Iterator
 
+from aurora_mysql.core.lock_names import LockKind
 from aurora_mysql.core.types import LockEntry
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.report import count_held, get_latest_deadlock, list_waits
@@ -13,7 +14,13 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.statements.show.information_schema.innodb_metrics import measure_history_length
 from aurora_mysql.sql.statements.show.information_schema.locks import describe_resource, find_session, name_mode
 
-_LOCK_KINDS = {"m": "metadata lock", "t": "table lock", "r": "record lock", "u": "record lock", "g": "gap lock"}
+_LOCK_KINDS = {
+    LockKind.METADATA: "metadata lock",
+    LockKind.TABLE: "table lock",
+    LockKind.ROW: "record lock",
+    LockKind.UNIQUE: "record lock",
+    LockKind.GAPS: "gap lock",
+}
 
 
 def innodb_status(services: InstanceServices) -> str:

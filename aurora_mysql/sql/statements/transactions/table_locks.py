@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table, View
+from aurora_mysql.core.lock_names import LockKind, Resource, name_metadata_lock, name_table_lock
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.locks.manager import LockOwner, Resource
+from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access import privileges
@@ -73,7 +74,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
                 raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
         if any(mode == "WRITE" for mode in modes.values()) and not engine.is_writer:
             raise mysql_error(ER.READ_ONLY_MODE)
-        acquired: list[tuple[str, int]] = []
+        acquired: list[Resource] = []
         try:
             if "WRITE" in modes.values():
                 await engine.global_read_lock.acquire_write_intent(owner, timeout_s)
@@ -108,10 +109,10 @@ def _release(engine: Engine, owner: LockOwner, acquired: Sequence[Resource]) -> 
     engine.global_read_lock.release_write_intent(owner)
 
 
-def _resources(table: Table, mode: str) -> list[tuple[tuple[str, int], LockMode]]:
+def _resources(table: Table, mode: str) -> list[tuple[Resource, LockMode]]:
     if mode == "WRITE":
-        return [(("m", table.id), "X")]
-    return [(("m", table.id), "S"), (("t", table.id), "S")]
+        return [(name_metadata_lock(table.id), "X")]
+    return [(name_metadata_lock(table.id), "S"), (name_table_lock(table.id), "S")]
 
 
 def _resolve_modes(
@@ -183,13 +184,13 @@ def follow_schema_change(engine: Engine, ctx: SessionContext, before: Catalog, d
         if table.id in modes:
             locks[table.database, table.name] = modes[table.id]
         elif retired and table.id >= before.next_table_id:
-            is_locked = engine.locks.try_acquire(owner, ("m", table.id), "X")
+            is_locked = engine.locks.try_acquire(owner, name_metadata_lock(table.id), "X")
             locks[table.database, table.name] = "WRITE" if is_locked else "RELATED"
     if set(locks.values()) <= {"RELATED"}:
         unlock_tables(engine, ctx)
         return
     for table_id in retired:
-        engine.locks.release(owner, ("m", table_id))
+        engine.locks.release(owner, name_metadata_lock(table_id))
     for table in delta.defined_tables:
         if locks.get((table.database, table.name)) == "WRITE":
             locks = dict.fromkeys(_related_tables(engine.catalog, table), "RELATED") | locks
@@ -202,7 +203,13 @@ def unlock_tables(engine: Engine, ctx: SessionContext) -> None:
     if ctx.table_locks:
         owner = session_owner(engine, ctx)
         _release(
-            engine, owner, [one.resource for one in list_held(engine.locks, owner.id) if one.resource[0] in ("m", "t")]
+            engine,
+            owner,
+            [
+                one.resource
+                for one in list_held(engine.locks, owner.id)
+                if one.resource[0] in (LockKind.METADATA, LockKind.TABLE)
+            ],
         )
         ctx.table_locks.clear()
         engine.locks.set_table_locker(ctx.connection_id, False)

@@ -10,8 +10,9 @@ from collections import defaultdict
 
 import pytest
 
+from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.core.types import LockEntry
-from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
+from aurora_mysql.engine.locks.manager import LockManager, LockOwner
 from aurora_mysql.engine.locks.report import list_first_blockers, list_locks
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import owner, until, waiting

@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
+from aurora_mysql.engine.locks.manager import LockManager, LockOwner
 from aurora_mysql.engine.locks.report import get_latest_deadlock, list_locks
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import World, get_held, owner, until, waiting, with_world

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, view_statement
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, REBUILD_PREFIX, CatalogDelta, StoredIn, Table
+from aurora_mysql.core.lock_names import name_metadata_lock
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import MySQLError, StalePlanError
@@ -43,7 +44,9 @@ class HiddenTable:
                 checks=(),
             )
             # A backtrack drops all internal tables, and no applier could apply a later commit to this one.
-            await engine.locks.acquire(self._owner, ("m", table_id), "S", engine.get_metadata_timeout_s(ctx))
+            await engine.locks.acquire(
+                self._owner, name_metadata_lock(table_id), "S", engine.get_metadata_timeout_s(ctx)
+            )
             delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table_id + 1)
             # A replica's position must wait for the statement's last commit.
             attached, ctx.schema_changes = ctx.schema_changes, ()

@@ -8,10 +8,10 @@ from typing import Any
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, Table
 from aurora_mysql.catalog.values.converters import to_text
+from aurora_mysql.core.lock_names import LockKind, Resource
 from aurora_mysql.core.types import WRITE_MODES, LockEntry
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.locks.report import count_held, list_locks, list_waits
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
@@ -30,8 +30,11 @@ _GAP_MODES = {"G": "X,GAP", "I": "X,INSERT_INTENTION"}
 _METADATA_WAIT = "Waiting for table metadata lock"
 #: MySQL's process list state for a wait, by the kind of the resource.
 _WAITING_STATES = {
-    "m": _METADATA_WAIT, "schema": _METADATA_WAIT, "global": "Waiting for global read lock", "n": "User lock",
-}  # fmt: skip
+    LockKind.METADATA: _METADATA_WAIT,
+    LockKind.SCHEMA: _METADATA_WAIT,
+    LockKind.GLOBAL: "Waiting for global read lock",
+    LockKind.NAMED: "User lock",
+}
 
 
 def list_waiting_states(engine: Engine) -> dict[int, str]:
@@ -78,9 +81,9 @@ def describe_resource(resource: Resource, catalog: Catalog) -> tuple[Table | Non
     if len(resource) < 2:
         return None, "RECORD", None, None
     table = catalog.tables_by_id.get(resource[1]) if isinstance(resource[1], int) else None
-    if resource[0] in ("t", "m", "schema") or table is None:
+    if resource[0] in (LockKind.TABLE, LockKind.METADATA, LockKind.SCHEMA) or table is None:
         return table, "TABLE", None, None
-    if resource[0] == "u":
+    if resource[0] == LockKind.UNIQUE:
         return table, "RECORD", str(resource[2]), _format_key(resource[3])
     index = table.key_index.name if table.key_index is not None else "GEN_CLUST_INDEX"
     return table, "RECORD", index, _format_key(resource[2]) if len(resource) > 2 else None
@@ -94,12 +97,15 @@ def _format_key(values: object) -> str:
 
 def _is_data_lock(entry: LockEntry, catalog: Catalog) -> bool:
     """Return True for a lock that MySQL would keep in InnoDB: one on the rows, keys or gaps of a table."""
-    return entry.resource[0] not in ("m", "schema") and describe_resource(entry.resource, catalog)[0] is not None
+    return (
+        entry.resource[0] not in (LockKind.METADATA, LockKind.SCHEMA)
+        and describe_resource(entry.resource, catalog)[0] is not None
+    )
 
 
 def name_mode(entry: LockEntry) -> str:
     """Return the mode of a lock as InnoDB would name it, which has only shared and exclusive locks on records."""
-    if entry.resource[0] != "r" or entry.mode in _GAP_MODES:
+    if entry.resource[0] != LockKind.ROW or entry.mode in _GAP_MODES:
         return _GAP_MODES.get(entry.mode, entry.mode)
     return "X" if entry.mode in WRITE_MODES else "S"
 
@@ -138,9 +144,11 @@ def _lock_waits(ctx: SessionContext, services: InstanceServices) -> list[Row]:
 def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     engine, tables, rows = services.engine, services.engine.catalog.tables_by_id, list[Row]()
     for entry in list_locks(engine.locks):
-        if entry.resource[0] == "n":
+        if entry.resource[0] == LockKind.NAMED:
             kind, database, name, duration = "USER LEVEL LOCK", None, entry.resource[1], "EXPLICIT"
-        elif entry.resource[0] == "m" and (table := tables.get(entry.resource[1])) and not table.is_rebuild:
+        elif (
+            entry.resource[0] == LockKind.METADATA and (table := tables.get(entry.resource[1])) and not table.is_rebuild
+        ):
             kind, database, name, duration = "TABLE", table.database, table.name, "TRANSACTION"
         else:
             continue
