@@ -7,12 +7,26 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import LockingSession, next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
-from aurora_mysql.engine.waits import Wait
+from aurora_mysql.engine.waits import StatementUsage
 from aurora_mysql.redo.record import TableChange
+
+
+@dataclass(slots=True)
+class DdlOptions:
+    """The caller of a schema statement sets these values for that statement."""
+
+    #: The text of the schema or account statement, for the binary log.
+    text: str = ""
+    #: Adds PostgreSQL's definitions to the statement's change.
+    amend_delta: Callable[[CatalogDelta], CatalogDelta] | None = None
+    #: Rows that the schema change commits too, such as a replica's position.
+    row_changes: Sequence[TableChange] = ()
+    #: The schema change doesn't keep others from a table while it waits for that table.
+    yields_to_clients: bool = False
 
 
 class Draft(Protocol):
@@ -28,14 +42,12 @@ class ClientSession(LockingSession, Protocol):
     autocommit: bool
     variables: Mapping[str, Any]
     seen_lsn: int
-    wait: Wait
-    used_duckdb: bool
-    duckdb_reason: DuckDbReason | None
     table_locks: dict[tuple[str, str], str]
-    busy_tables: list[tuple[str, str]]
     temporary: TemporaryTables
-    schema_changes: Sequence[TableChange]
-    yields_to_clients: bool
+    ddl: DdlOptions
+
+    @property
+    def is_in_trigger(self) -> bool: ...
 
     @property
     def draft(self) -> Draft | None: ...
@@ -54,23 +66,19 @@ class NoSession:
     shown_info: str | None = None
     kill_query: bool = False
     on_kill: list[Callable[[], None]] = field(default_factory=list)
-    lock_wait_s: float = 0.0
+    usage: StatementUsage = field(default_factory=StatementUsage)
+    ddl: DdlOptions = field(default_factory=DdlOptions)
+    is_in_trigger: bool = False
     autocommit: bool = True
     variables: Mapping[str, Any] = field(default_factory=dict)
     seen_lsn: int = 0
-    wait: Wait = Wait.CPU
-    used_duckdb: bool = False
-    duckdb_reason: DuckDbReason | None = None
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
-    busy_tables: list[tuple[str, str]] = field(default_factory=list)
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
-    schema_changes: Sequence[TableChange] = ()
     draft: Draft | None = None
     private_catalog: Draft | None = None
-    yields_to_clients: bool = False
 
 
 def note_duckdb_reason(session: ClientSession, reason: DuckDbReason) -> None:
     """Record why the running statement can't use the row store, unless it has met another obstacle before."""
-    if session.duckdb_reason is None:
-        session.duckdb_reason = reason
+    if session.usage.duckdb_reason is None:
+        session.usage.duckdb_reason = reason

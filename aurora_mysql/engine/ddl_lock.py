@@ -200,7 +200,7 @@ class DdlLock:
             await locks.acquire(owner, name_schema_change_lock(table.id), "S", timeout_s)
             locks.release(owner, name_schema_change_lock(table.id))
         end_s = time.monotonic() + timeout_s
-        while ctx.yields_to_clients and end_s - time.monotonic() > _BRIEF_WAIT_S:
+        while ctx.ddl.yields_to_clients and end_s - time.monotonic() > _BRIEF_WAIT_S:
             try:
                 await locks.acquire(owner, name_metadata_lock(table.id), "X", _BRIEF_WAIT_S)
                 return

@@ -115,7 +115,7 @@ class SchemaChanges:
                     raise StalePlanError(f"table id {table.id} is taken")
             commit = Commit(
                 commit_time_us=time.time_ns() // 1000,
-                changes=[*changes, *ctx.schema_changes],
+                changes=[*changes, *ctx.ddl.row_changes],
                 counters=dict(counters or {}),
                 schema=SchemaChange(delta, list(statements), self._engine.catalog.inverse(delta)),
             )
@@ -128,7 +128,7 @@ class SchemaChanges:
             else:
                 lsn = await self._log(commit, ctx)
                 await self._engine.apply_queue.wait(lsn)
-            ctx.schema_changes = ()
+            ctx.ddl.row_changes = ()
             if changes:
                 self._engine.auto_increment.reset_checks()
             self._swap_catalog(commit)

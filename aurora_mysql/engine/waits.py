@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
+
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 
 
 class Wait(StrEnum):
@@ -27,22 +30,34 @@ class Wait(StrEnum):
 CPU_WAITS = (Wait.CPU, Wait.PLANNING, Wait.DUCKDB)
 
 
+@dataclass(slots=True)
+class StatementUsage:
+    """The engine writes these values while a statement runs, and the statement's record and the sampler read them."""
+
+    #: The current wait, apart from locks. The load sampler's thread reads it.
+    wait: Wait = Wait.CPU
+    lock_wait_s: float = 0.0
+    used_duckdb: bool = False
+    #: The first reason that the statement has found for not using the row store.
+    duckdb_reason: DuckDbReason | None = None
+
+
 class WaitingSession(Protocol):
     """A session whose wait the sampler reads. Lock waits don't set it, because the lock manager lists them."""
 
-    wait: Wait
+    usage: StatementUsage
 
 
 class Waiting:
     """A context manager that shows a session as waiting. It is a class because that is faster than a generator."""
 
-    __slots__ = ("_outer", "_session", "_wait")
+    __slots__ = ("_outer", "_usage", "_wait")
 
     def __init__(self, session: WaitingSession, wait: Wait) -> None:
-        self._session, self._wait = session, wait
+        self._usage, self._wait = session.usage, wait
 
     def __enter__(self) -> None:
-        self._outer, self._session.wait = self._session.wait, self._wait
+        self._outer, self._usage.wait = self._usage.wait, self._wait
 
     def __exit__(self, *_: object) -> None:
-        self._session.wait = self._outer
+        self._usage.wait = self._outer

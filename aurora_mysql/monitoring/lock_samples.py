@@ -135,7 +135,7 @@ def _find_holder(services: InstanceServices, entry: LockEntry) -> _Holder:
     ctx = engine.locks.sessions.get(entry.session_id)
     if not isinstance(ctx, SessionContext):
         return _Holder(0, "", "", "", age_s, None)
-    running = ctx.running
+    running = ctx.statement.running
     records = (
         None if running is None else describe_unfinished(ctx, running),
         None if native is None else expand_record(NativeRecord(*native)),
@@ -145,7 +145,8 @@ def _find_holder(services: InstanceServices, entry: LockEntry) -> _Holder:
     began_s = 0.0 if age_s is None else time.time() - age_s - _CLOCK_SLACK_S
     current = [it for it in records if it is not None and it.started_s + it.latency_s >= began_s]
     user, host, database = (
-        clip_text(name, MAX_NAME_BYTES) for name in (ctx.login_user or ctx.user.user, ctx.login_host, ctx.database)
+        clip_text(name, MAX_NAME_BYTES)
+        for name in (ctx.client.login_user or ctx.user.user, ctx.client.login_host, ctx.database)
     )
     return _Holder(
         ctx.connection_id, user, host, database, age_s, max(current, key=lambda it: it.started_s, default=None)

@@ -58,7 +58,7 @@ def collect_stalls(stalls: int, max_stall_s: float) -> Sequence[Family]:
 
 
 def collect_sessions(processes: ProcessList, status: Mapping[str, int], max_connections: int) -> Sequence[Family]:
-    running = sum(1 for session in processes if session.command != "Sleep")
+    running = sum(1 for session in processes if session.activity.command != "Sleep")
     return (
         gauge("connections", len(processes), "DatabaseConnections: open client connections."),
         gauge("connections_running", running, "Connections that are running a statement."),

@@ -48,9 +48,9 @@ def sample_sessions(services: InstanceServices) -> list[SampledSession]:
     samples = services.engine.native.core.take_samples()
     # The states are copied first, because the event loop continues while this thread describes them.
     active = [
-        (ctx, ctx.wait, ctx.running)
+        (ctx, ctx.usage.wait, ctx.statement.running)
         for ctx in services.processes.copy_sessions()
-        if ctx.running is not None or ctx.wait in _WAITS_WITHOUT_STATEMENT
+        if ctx.statement.running is not None or ctx.usage.wait in _WAITS_WITHOUT_STATEMENT
     ]
     native = (_describe_native(services.engine, number, state, NativeRecord(*it)) for number, state, it in samples)
     return [*native, *(_describe_python(*states) for states in active)]
@@ -72,8 +72,8 @@ def _describe_python(ctx: SessionContext, wait: Wait, running: RunningStatement 
     elif wait is Wait.COMMIT and (last := ctx.last_statement) is not None:
         # The core has handed a slow commit over to the event loop.
         record = last._replace(latency_s=max(0.0, time.time() - last.started_s))
-    user, database = ctx.login_user or ctx.user.user, ctx.database if record is None else record.database
-    return SampledSession(ctx.session_id, wait, user, ctx.login_host, ctx.login_account, database, record)
+    user, database = ctx.client.login_user or ctx.user.user, ctx.database if record is None else record.database
+    return SampledSession(ctx.session_id, wait, user, ctx.client.login_host, ctx.login_account, database, record)
 
 
 def describe_unfinished(ctx: SessionContext, running: RunningStatement) -> StatementRecord:

@@ -122,7 +122,7 @@ class QueryLogs:
         has_output = "NONE" not in split_list(get("log_output").upper())
         is_general_on, self._is_slow_on = has_output and get("general_log"), has_output and get("slow_query_log")
         self._logs_scans = self._is_slow_on and get("log_queries_not_using_indexes")
-        running = [ctx.connection_id for ctx in self._services.processes if ctx.running is not None]
+        running = [ctx.connection_id for ctx in self._services.processes if ctx.statement.running is not None]
         if self._audit_filter is not None and audit_filter != self._audit_filter:
             self._earlier_filters = dict.fromkeys(running, self._audit_filter) | self._earlier_filters
         if self._is_general_on and not is_general_on:

@@ -147,7 +147,7 @@ class OutParameters(ResultSet):
 
 @dataclass(slots=True)
 class EncodedResult:
-    """A result set of wire-encoded rows, returned only if :attr:`SessionContext.wire_format` is set."""
+    """A result set of wire-encoded rows, returned only if :attr:`CommandActivity.wire_format` is set."""
 
     columns: list[ResultColumn]
     rows: EncodedRows | AsyncIterator[Batch]

@@ -91,7 +91,7 @@ def test_login_full_then_cached(server: FakeServer, connect: Any, user: str) -> 
 def test_login_over_rsa_and_plain(server: FakeServer, user: str) -> None:
     for _ in range(2):
         connection = with_pymysql(server, user, ssl_disabled=True)
-        assert next(iter(server.services.processes)).tls is False
+        assert next(iter(server.services.processes)).client.tls is False
         connection.close()
         server.wait_until(lambda: not len(server.services.processes))
 
@@ -99,7 +99,7 @@ def test_login_over_rsa_and_plain(server: FakeServer, user: str) -> None:
 def test_login_over_tls_with_a_verified_certificate(server: FakeServer, tmp_path: Path) -> None:
     context = ssl.create_default_context(cafile=str(tmp_path / "server.pem"))
     connection = with_pymysql(server, "app", ssl=context)
-    assert next(iter(server.services.processes)).tls is True
+    assert next(iter(server.services.processes)).client.tls is True
     connection.close()
     assert (tmp_path / "server.pem").stat().st_mode & 0o777 == 0o600
     assert (tmp_path / "login-key.pem").stat().st_mode & 0o777 == 0o600

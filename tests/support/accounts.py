@@ -12,6 +12,7 @@ from typing import Any
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo
 from aurora_mysql.sql.result import ResultSet
 from tests.support.sessions_script import Sessions
 from tests.support.statement_scripts import run_text
@@ -28,7 +29,9 @@ class Accounts(Sessions):
     def context(self, name: str) -> SessionContext:
         if name not in self._contexts:
             user = next((u for u in self.engine.catalog.users.values() if u.user == name), User(name))
-            ctx = SessionContext(self.services.processes.next_id(), user, login_user=name, login_host="localhost")
+            ctx = SessionContext(
+                self.services.processes.next_id(), user, ClientInfo(login_user=name, login_host="localhost")
+            )
             self.executor.begin_session(ctx)
             self.services.processes.add(ctx)
             self._contexts[name] = ctx
@@ -57,7 +60,7 @@ class Accounts(Sessions):
             return None
         ctx = self.context(name)
         sql = re.sub(r"\{(\w+)\}", lambda other: str(self.context(other[1]).connection_id), sql)
-        ctx.info = sql
+        ctx.activity.info = sql
         found: Any = None
         try:
             async for result in run_text(self.executor, ctx, sql):
@@ -71,7 +74,7 @@ class Accounts(Sessions):
         except MySQLError as error:
             return error.errno
         finally:
-            ctx.info = None
+            ctx.activity.info = None
         return found
 
 

@@ -188,7 +188,7 @@ class FakeExecutor:
         return ResultSet([column("fast", LONGLONG)], [(1,)])
 
     async def execute(self, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
-        texts = sql.split(";") if ctx.multi_statements else [sql]
+        texts = sql.split(";") if ctx.client.multi_statements else [sql]
         for text in texts:
             if text.strip():
                 yield await self._one(ctx, text.strip())
@@ -225,12 +225,15 @@ class FakeExecutor:
             ctx.database = sql[4:]
         if upper == "SHOW PROCESSLIST":
             assert self.services is not None
-            rows = [(p.connection_id, p.login_user, p.command, p.info) for p in self.services.processes]
+            rows = [
+                (p.connection_id, p.client.login_user, p.activity.command, p.activity.info)
+                for p in self.services.processes
+            ]
             return ResultSet([column("Id", LONGLONG), column("User"), column("Command"), column("Info")], rows)
         if upper.startswith("SELECT CONNECTION_ID"):
             return ResultSet([column("id", LONGLONG)], [(ctx.connection_id,)])
         if upper.startswith("SELECT USER"):
-            return ResultSet([column("user")], [(f"{ctx.login_user}@{ctx.login_host}",)])
+            return ResultSet([column("user")], [(f"{ctx.client.login_user}@{ctx.client.login_host}",)])
         if upper.startswith("SELECT DATABASE"):
             return ResultSet([column("db")], [(ctx.database or None,)])
         if match := re.match(r"SELECT (\d+)$", upper):

@@ -43,9 +43,9 @@ async def rows_of(plan: Any, ctx: SessionContext, tx: Transaction) -> list[tuple
 
 async def try_row_executor(plan: Any, ctx: SessionContext, tx: Transaction) -> list[tuple[Any, ...]] | None:
     """Return the rows of a plan without parameters, or None unless the row executor finds all in the row store."""
-    ctx.used_duckdb = False
+    ctx.usage.used_duckdb = False
     found = await try_run(plan.program, ctx, tx, ()) if isinstance(plan, RowQuery) else None
-    return None if found is None or ctx.used_duckdb else list(map(tuple, found.rows))
+    return None if found is None or ctx.usage.used_duckdb else list(map(tuple, found.rows))
 
 
 def flush_constantly(patch: pytest.MonkeyPatch) -> None:

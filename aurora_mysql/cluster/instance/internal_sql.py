@@ -14,6 +14,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, Result, ResultSet, Value
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
@@ -41,7 +42,7 @@ async def run_internal_sql(
     user = executor.engine.catalog.users.get((account[0], account[1])) if account else INTERNAL_USER
     if user is None:
         raise ControlError(f"the account {'@'.join(account)} no longer exists")
-    ctx = SessionContext(executor.services.processes.next_id(), user, user.user, user.host)
+    ctx = SessionContext(executor.services.processes.next_id(), user, ClientInfo(user.user, user.host))
     (executor.begin_session if account else executor.services.variables.begin_session)(ctx)
     ctx.autocommit, ctx.database = True, database
     ctx.set_variables(variables or {})

@@ -152,7 +152,7 @@ def _find_statement(innermost: FrameType | None) -> StatementText | None:
         if frame.f_code in _COMMAND_CODE:
             connection = frame.f_locals.get("connection") or frame.f_locals["self"]
             handler = connection.handler
-            text = None if handler is None else handler.client.ctx.info
+            text = None if handler is None else handler.client.ctx.activity.info
             command = frame.f_locals.get("payload", b"")
             if text is None and command[:1] == _COM_QUERY:  # the fast path does not record the statement
                 text = command[1:].decode(errors="replace")

@@ -16,6 +16,7 @@ from weakref import WeakValueDictionary
 from aurora_mysql.core import _native
 from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.core.types import LockMode, LockStatistics
+from aurora_mysql.engine.waits import StatementUsage
 from aurora_mysql.errors import ER, mysql_error
 
 log = logging.getLogger(__name__)
@@ -29,8 +30,7 @@ class Interruptible(Protocol):
 
     kill_query: bool
     on_kill: list[Callable[[], None]]
-    #: The time that the running statement has spent waiting for locks.
-    lock_wait_s: float
+    usage: StatementUsage
 
 
 class LockingSession(Interruptible, Protocol):
@@ -176,7 +176,7 @@ class LockManager:
             timer.cancel()
             session.on_kill.remove(end)
             del self.on_woken[owner.id]
-            session.lock_wait_s += time.perf_counter() - began_s
+            session.usage.lock_wait_s += time.perf_counter() - began_s
         if outcome == "deadlock":
             self.report_deadlock()
             raise mysql_error(deadlock_errno)

@@ -66,7 +66,7 @@ async def call_duckdb(
     ctx, engine = tx.ctx, tx.engine
     if ctx.kill_query:
         raise mysql_error(ER.QUERY_INTERRUPTED)
-    ctx.used_duckdb = True
+    ctx.usage.used_duckdb = True
     with Waiting(ctx, Wait.DUCKDB):
         turn = await engine.admission.enter(ctx, expects_long=tx.expects_long)
     done = asyncio.get_running_loop().run_in_executor(engine.executor, work, cursor)

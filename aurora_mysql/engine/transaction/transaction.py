@@ -112,7 +112,7 @@ class Transaction:
         if self.handle.uses_table(table.id):
             return
         # MySQL locks the tables of a locked table's triggers in advance. Here they are locked when they are used.
-        if ctx.table_locks and not ctx.busy_tables and (table.database, table.name) not in ctx.table_locks:
+        if ctx.table_locks and not ctx.is_in_trigger and (table.database, table.name) not in ctx.table_locks:
             raise mysql_error(ER.TABLE_NOT_LOCKED, table.name)
         if engine.is_writer and not engine.locks.try_acquire(self.owner, name_metadata_lock(table.id), "S"):
             await engine.locks.acquire(

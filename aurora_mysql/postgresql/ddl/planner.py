@@ -146,7 +146,7 @@ class _Application:
         """Keep the tables as the trial has seen them. Others may use a table while it gets an index."""
         ctx, engine = self._ctx, self._engine
         is_online = self._trial.response.tag == "CREATE INDEX" and ctx.draft is None and len(self._altered) == 1
-        ctx.yields_to_clients = self._form.is_concurrent
+        ctx.ddl.yields_to_clients = self._form.is_concurrent
         try:
             async with (
                 engine.schema.with_alter_turn(ctx, self._altered[0])
@@ -155,7 +155,7 @@ class _Application:
             ):
                 yield
         finally:
-            ctx.yields_to_clients = False
+            ctx.ddl.yields_to_clients = False
 
     def _choose_statements(self, change: TableChange) -> tuple[str, list[str]]:
         """Return the privilege and MySQL's statements for a change. That of a trigger has an empty one."""
@@ -202,11 +202,11 @@ class _Application:
                 raise PgError("40001", "could not serialize access due to a concurrent schema change")
             return replace(delta, tables={**delta.tables, key: table})
 
-        self._ctx.amend_delta = amend
+        self._ctx.ddl.amend_delta = amend
         try:
             await run_mysql(self._session, sql)
         finally:
-            self._ctx.amend_delta = None
+            self._ctx.ddl.amend_delta = None
 
     async def _commit(self, delta: CatalogDelta) -> None:
         """Commit a change that MySQL's clients and replicas don't see."""

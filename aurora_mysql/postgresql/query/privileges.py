@@ -60,9 +60,9 @@ def _find_starred(statement: Statement) -> Iterable[Table | View]:
 def check_privileges(session: Session, needs: Needs) -> None:
     """Raise MySQLError if a privilege is missing. The statement's record learns from them which tables it uses."""
     ctx = session.ctx
-    if ctx.running is not None:
+    if ctx.statement.running is not None:
         for need in needs.contexts:
-            ctx.running.privileges |= need.privileges
+            ctx.statement.running.privileges |= need.privileges
     catalog = session.executor.engine.catalog
     key = ctx.user.user, ctx.user.host, ctx.roles, catalog.version
     if needs.allowed_for != key:

@@ -42,7 +42,7 @@ class TracedQuery(RowQuery):
         if self.trace.prefers_duckdb:
             raise NeedsDuckDB(DuckDbReason.MANY_ROWS)
         if not self.inputs or (rows is None and is_complete):
-            raise NeedsDuckDB(session.ctx.duckdb_reason or DuckDbReason.VALUE)
+            raise NeedsDuckDB(session.ctx.usage.duckdb_reason or DuckDbReason.VALUE)
         self.trace.finish()
         return len(rows or ())
 

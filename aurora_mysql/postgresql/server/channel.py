@@ -192,7 +192,7 @@ class Channel(asyncio.Protocol):
         return data
 
     async def _wait_for_client(self) -> None:
-        if self.ctx is None or self.ctx.running is None:
+        if self.ctx is None or self.ctx.statement.running is None:
             await self._wait()
             return
         with Waiting(self.ctx, Wait.CLIENT):

@@ -87,7 +87,7 @@ class Connection:
         self._channel.close()
 
     def check_timeouts(self, now_s: float) -> None:
-        if self.ctx.kill_query and self.ctx.running is not None:
+        if self.ctx.kill_query and self.ctx.statement.running is not None:
             self._handle_kill()  # the mirror ignores a cancel request that overtakes its statement
         channel, session = self._channel, self._session
         if session is not None and self._native is not None and self._native.is_in_core:
@@ -98,7 +98,7 @@ class Connection:
                 self._server.loop.call_later(_RECHECK_S, lambda: self.check_timeouts(self._server.loop.time()))
         if session is not None:
             self._deliver(True)  # the client may have been slow to read
-        if session is not None and channel.read_since_s is not None and self.ctx.running is None:
+        if session is not None and channel.read_since_s is not None and self.ctx.statement.running is None:
             idle_s, settings = now_s - channel.read_since_s, session.settings
             if session.transaction.is_block and 0 < settings.idle_in_transaction_s < idle_s:
                 self._end(PgError("25P03", "terminating connection due to idle-in-transaction timeout"))

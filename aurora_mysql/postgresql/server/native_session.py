@@ -116,7 +116,7 @@ class NativeSession:
 
     def _try_enter(self) -> bool:
         ctx, channel, transaction, engine = self._ctx, self._channel, self._session.transaction, self._services.engine
-        ctx.python_reason = PythonReason.ENDPOINT
+        ctx.activity.python_reason = PythonReason.ENDPOINT
         if (
             ctx.killed
             or not transaction.may_enter_core
@@ -175,7 +175,7 @@ class NativeSession:
             if session.lock_error == ER.LOCK_DEADLOCK and ctx.transaction is not None:
                 ctx.transaction.roll_back_without_waiting()
                 ctx.transaction = None
-        ctx.python_reason = PythonReason(left.declined or PythonReason.ENDPOINT)
+        ctx.activity.python_reason = PythonReason(left.declined or PythonReason.ENDPOINT)
         self._skips_next = bool(left.unread)
         self._services.native_statistics.collect_records()  # so that the logs have the session's statements in order
         self._channel.resume_after_lending(left.unread, left.unsent, idle_s or 0.0, is_broken=left.is_broken)
@@ -221,10 +221,14 @@ class NativeSession:
         """Update the session's row in the process list. Return its idle time, or None while a statement waits."""
         assert self._native is not None
         (age_s, running), ctx = self._native.get_activity(), self._ctx
-        ctx.command_started_s = time.time() - age_s
+        ctx.activity.command_started_s = time.time() - age_s
         if running is None:
-            ctx.command, ctx.state, ctx.info = "Sleep", "", None
+            ctx.activity.command, ctx.activity.state, ctx.activity.info = "Sleep", "", None
             return age_s
         record = expand_record(NativeRecord(*running))
-        ctx.command, ctx.state, ctx.info = record.command, "executing", record._replace(params=()).text
+        ctx.activity.command, ctx.activity.state, ctx.activity.info = (
+            record.command,
+            "executing",
+            record._replace(params=()).text,
+        )
         return None

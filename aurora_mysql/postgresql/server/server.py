@@ -33,6 +33,7 @@ from aurora_mysql.session.mysql.session_setup import display_host
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.util.addresses import get_local_port, unmapped_host
 
@@ -138,7 +139,7 @@ class PostgresqlServer:
                 user = await authenticate(self._server, channel, request.user, address)
                 self._logins.pop(channel, None)
                 self._check_limits(user, connection_id)
-                ctx = SessionContext(connection_id, user, request.user, host, found_rows_flag=True)
+                ctx = SessionContext(connection_id, user, ClientInfo(request.user, host, found_rows_flag=True))
                 connection = self._register(channel, ctx, cleanup)
                 session = await self._open_session(channel, ctx, request, cleanup)
             except (PgError, MySQLError) as error:
@@ -158,7 +159,7 @@ class PostgresqlServer:
         self._services.logins.admit(user, lambda: self._server.connections.count_sessions(user, connection_id))
 
     def _register(self, channel: Channel, ctx: SessionContext, cleanup: AsyncExitStack) -> Connection:
-        ctx.tls = channel.tls is not None
+        ctx.client.tls = channel.tls is not None
         self._executor.begin_session(ctx)
         self._services.processes.add(ctx)
         cleanup.callback(self._server.end_session, ctx)

@@ -61,11 +61,11 @@ class Recording:
         self.shape: StatementShape | None = None
         self._reason = "user request"
         self._timer = asyncio.get_running_loop().call_later(timeout_s, self._time_out) if timeout_s else None
-        ctx.command, ctx.state = "Query" if params is None else "Execute", "executing"
-        ctx.info = _PLAIN_FORMAT.format_text(sql[:_MAX_SHOWN_CHARS], (), 0)
-        ctx.command_started_s, ctx.statement_time = time.time(), dt.datetime.now(dt.UTC)
+        ctx.activity.command, ctx.activity.state = "Query" if params is None else "Execute", "executing"
+        ctx.activity.info = _PLAIN_FORMAT.format_text(sql[:_MAX_SHOWN_CHARS], (), 0)
+        ctx.activity.command_started_s, ctx.statement.start_time = time.time(), dt.datetime.now(dt.UTC)
         ctx.warnings.clear()
-        self.running = services.statements.begin(ctx, ctx.command, sql, params or ())
+        self.running = services.statements.begin(ctx, ctx.activity.command, sql, params or ())
         self.running.dialect = _PLAIN_FORMAT
 
     def __enter__(self) -> Recording:
@@ -81,8 +81,8 @@ class Recording:
         if self.shape is not None:
             self._publish(self.shape)
         ctx = self._ctx
-        ctx.command, ctx.state, ctx.command_started_s = "Sleep", "", time.time()
-        ctx.running = ctx.info = ctx.statement_time = None
+        ctx.activity.command, ctx.activity.state, ctx.activity.command_started_s = "Sleep", "", time.time()
+        ctx.statement.running = ctx.activity.info = ctx.statement.start_time = None
         if failure is not None and failure is not error:
             raise failure from None
 
@@ -102,7 +102,7 @@ class Recording:
             counter = counter_of(shape.type)
             services.status[counter] += 1
             services.times.record(counter, running.began_s)
-        running.sql, running.shape, self._ctx.running = self._sql, shape, running
+        running.sql, running.shape, self._ctx.statement.running = self._sql, shape, running
         services.statements.end(self._ctx)
 
     def _time_out(self) -> None:

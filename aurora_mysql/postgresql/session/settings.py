@@ -82,7 +82,7 @@ class Settings(dict[str, str]):
         self.lock_timeout_s = _parse_duration_s(values["lock_timeout"])
         lock_timeout_s = math.ceil(self.lock_timeout_s)
         self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
-        self._ctx.program_name = values["application_name"]
+        self._ctx.client.program_name = values["application_name"]
 
     def write_copy(self, search_path: str) -> str:
         """Return the statement that gives another connection the settings that affect analysis and results."""

@@ -104,11 +104,11 @@ class TruncatePlan:
         if not session.is_only_statement:
             await session.enter_draft("TRUNCATE")
         plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=self._tables))
-        ctx.amend_delta = restore_starts
+        ctx.ddl.amend_delta = restore_starts
         try:
             await run_plan(services, ctx, plan, (), "TRUNCATE")
         finally:
-            ctx.amend_delta = None
+            ctx.ddl.amend_delta = None
 
     async def _delete_all(self, session: Session, tx: Transaction) -> None:
         for table in self._tables:

@@ -218,7 +218,7 @@ class Applier:
             raise _add_statement(error, sql) from None
         finally:
             ctx.replace_variables(_ROW_VARIABLES)
-            ctx.schema_changes = ()
+            ctx.ddl.row_changes = ()
             self._engine.xa.share_locks(ctx)
 
     async def _run_statements(self, part: Part, statements: Sequence[Statement]) -> None:
@@ -230,9 +230,9 @@ class Applier:
             if statement.text.startswith("DROP "):  # The source may only have renamed a parent table.
                 self._ctx.set_variables({"foreign_key_checks": False})
             if statement is statements[-1]:
-                self._ctx.schema_changes = [self._store.build_change(position)]
+                self._ctx.ddl.row_changes = [self._store.build_change(position)]
             await self._executor.run(self._ctx, statement)
-        if not self._ctx.schema_changes:  # Otherwise the statement had nothing to commit.
+        if not self._ctx.ddl.row_changes:  # Otherwise the statement had nothing to commit.
             self._store.state = replace(self._store.state, position=position)
 
 

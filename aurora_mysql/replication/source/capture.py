@@ -45,7 +45,9 @@ class CommitCapture:
         elif commit.schema is not None:
             delta, has_rows = commit.schema.delta, self._has_user_rows(commit)
             if ctx.draft is None:
-                annotation = describe_schema_change(ctx, delta, ctx.ddl_text, ctx.statement_time, has_rows=has_rows)
+                annotation = describe_schema_change(
+                    ctx, delta, ctx.ddl.text, ctx.statement.start_time, has_rows=has_rows
+                )
             elif ctx.draft.committing is not None:
                 annotation = Annotation(has_rows=has_rows, earlier=tuple(_describe_steps(ctx, ctx.draft.committing)))
             commit.gtid_count = 0

@@ -135,7 +135,7 @@ async def create_log(engine: Engine, cluster_id: str) -> None:
     lsn = await engine.commit_log.commit(Commit(counters={table.id: next_gtid}))
     progress = Progress(cluster_id, lsn, next_gtid, file_number, 0)
     rows = [layout.pack_state_row(layout.PROGRESS_ROW, progress), layout.pack_state_row(layout.FILES_ROW, ())]
-    session.schema_changes = [TableChange(table.id, rows)]
+    session.ddl.row_changes = [TableChange(table.id, rows)]
     await engine.schema.create_internal_table(session, layout.CHUNK_TABLE_KEY, layout.define_chunk_table)
 
 

@@ -37,10 +37,10 @@ def _classify(commit: Commit, ctx: SessionContext) -> str | None:
     if commit.schema is None:
         return None
     delta, is_postgresql = commit.schema.delta, ctx.private_catalog is not None
-    if delta.objects or (is_postgresql and not ctx.ddl_text.startswith("TRUNCATE")):
+    if delta.objects or (is_postgresql and not ctx.ddl.text.startswith("TRUNCATE")):
         return POSTGRESQL_DEFINITIONS
     # The log has only MySQL's hash of a password. The manager's resets, which have no connection, reach both clusters.
-    has_password = "IDENTIFIED" in ctx.ddl_text.upper() or "PASSWORD" in ctx.ddl_text.upper()
+    has_password = "IDENTIFIED" in ctx.ddl.text.upper() or "PASSWORD" in ctx.ddl.text.upper()
     return ACCOUNTS if delta.users and ctx.connection_id and has_password else None
 
 

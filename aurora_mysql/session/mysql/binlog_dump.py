@@ -29,7 +29,7 @@ def register_replica(responses: ResponseWriter, payload: bytes) -> None:
         replica = Registration.decode(payload[1:])
     except BinlogError:
         raise mysql_error(ER.MALFORMED_PACKET) from None
-    client.ctx.registered_replica = replica.server_id, replica.host, replica.port
+    client.ctx.client.registered_replica = replica.server_id, replica.host, replica.port
     responses.send_ok()
 
 
@@ -42,7 +42,7 @@ def start_dump(responses: ResponseWriter, payload: bytes) -> None:
         raise unsupported("reading the binary log through a routed connection; use the cluster endpoint")
     if binlog is None:
         raise mysql_error(ER.NO_BINARY_LOGGING)
-    ctx.command, ctx.state = DUMP_COMMANDS[payload[0]], "Sending binlog events to the replica"
+    ctx.activity.command, ctx.activity.state = DUMP_COMMANDS[payload[0]], "Sending binlog events to the replica"
 
     async def send() -> None:
         async with aclosing(binlog.dump(ctx, payload)) as batches:

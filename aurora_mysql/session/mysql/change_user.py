@@ -44,7 +44,7 @@ async def change_user(responses: ResponseWriter, statements: PreparedStatements,
         check_account_limits(connection, user)
         statements.clear()
         ctx = new_context(connection, user, request)
-        ctx.multi_statements = client.ctx.multi_statements
+        ctx.client.multi_statements = client.ctx.client.multi_statements
         await _replace_session(client, ctx)
         client.password_expired = expired
         client.collation_id = request.collation_id

@@ -72,13 +72,13 @@ class CommandHandler:
     def mark_idle(self) -> None:
         """End the command, and produce the record of its last statement."""
         ctx, self.responses.on_result = self.client.ctx, None
-        if ctx.running is not None:
-            self.native.lookup.refine_reason(ctx.running)
+        if ctx.statement.running is not None:
+            self.native.lookup.refine_reason(ctx.statement.running)
             self._server.services.statements.end(ctx)
-        ctx.command = "Sleep"
-        ctx.info = None
-        ctx.state = ""
-        ctx.command_started_s = time.time()
+        ctx.activity.command = "Sleep"
+        ctx.activity.info = None
+        ctx.activity.state = ""
+        ctx.activity.command_started_s = time.time()
 
     def dispatch(self, payload: bytes) -> bytes | None:
         """Start one command. Return its complete response if that is known in advance, else None.
@@ -117,8 +117,8 @@ class CommandHandler:
         """Reset the per-command state before Python runs a command."""
         ctx = self.client.ctx
         ctx.kill_query = ctx.killed
-        ctx.wire_format = ""
-        ctx.command_started_s = time.time()
+        ctx.activity.wire_format = ""
+        ctx.activity.command_started_s = time.time()
         self.shared.forget()
         if counted:
             self._status["Questions"] += 1
@@ -148,10 +148,10 @@ class CommandHandler:
     def run_text(self, sql: str, normalized: Cut | None = None) -> None:
         """Run SQL text: eagerly if `normalized` is in the text cache, otherwise as a task."""
         ctx = self.client.ctx
-        ctx.command = "Query"
-        ctx.state = "executing"
-        ctx.info = sql
-        ctx.wire_format = "text"
+        ctx.activity.command = "Query"
+        ctx.activity.state = "executing"
+        ctx.activity.info = sql
+        ctx.activity.wire_format = "text"
         self._server.services.statements.begin(ctx, "Query", sql)
         refuse_if_quarantined()
         if self.client.password_expired:
@@ -161,25 +161,30 @@ class CommandHandler:
             if work is not None:
                 self.client.runner.start_eagerly(self._await_and_send(work))
                 return
-        ctx.wait = Wait.PLANNING  # which includes the wait for the event loop, until the statement runs
+        ctx.usage.wait = Wait.PLANNING  # which includes the wait for the event loop, until the statement runs
         self.client.runner.start(self._run_text(sql))
 
     def _run_long(self, payload: bytes) -> None:
         """Run a long query, decoding it in a thread: BLOB literals are invalid text, which is slow to decode."""
         ctx = self.client.ctx
-        ctx.command, ctx.state, ctx.info, ctx.wire_format = "Query", "executing", "", "text"
+        ctx.activity.command, ctx.activity.state, ctx.activity.info, ctx.activity.wire_format = (
+            "Query",
+            "executing",
+            "",
+            "text",
+        )
 
         running = self._server.services.statements.begin(ctx, "Query", "")
 
         async def work() -> None:
             codec = detect_codec(payload, ctx.variables.get("character_set_client"), 1)
-            sql = ctx.info = running.sql = await asyncio.to_thread(decode_long, payload, codec, 1)
+            sql = ctx.activity.info = running.sql = await asyncio.to_thread(decode_long, payload, codec, 1)
             refuse_if_quarantined()
             if self.client.password_expired:
                 self._check_sandbox(sql)
             await self._run_text(sql)
 
-        ctx.wait = Wait.PLANNING
+        ctx.usage.wait = Wait.PLANNING
         self.client.runner.start(work())
 
     async def _await_and_send(self, work: Coroutine[object, None, Result]) -> None:
@@ -204,11 +209,11 @@ class CommandHandler:
     # --- other commands ---
 
     def _ping(self, _payload: bytes) -> None:
-        self.client.ctx.command = "Ping"
+        self.client.ctx.activity.command = "Ping"
         self._connection.send(server_packets.ok(self._executor.status_flags(self.client.ctx)))
 
     def _init_db(self, payload: bytes) -> None:
-        self.client.ctx.command = "Init DB"
+        self.client.ctx.activity.command = "Init DB"
         self._refuse_in_sandbox()
 
         async def work() -> None:
@@ -223,7 +228,7 @@ class CommandHandler:
             self._check_sandbox("")
 
     def _field_list(self, payload: bytes) -> None:
-        self.client.ctx.command = "Field List"
+        self.client.ctx.activity.command = "Field List"
         self._refuse_in_sandbox()
         reader = Reader(payload, 1)
         table = self.client.decode(reader.null_terminated())
@@ -248,7 +253,7 @@ class CommandHandler:
         self.run_text(f"FLUSH {', '.join(names or ['STATUS'])}")
 
     def _statistics(self, _payload: bytes) -> None:
-        self.client.ctx.command = "Statistics"
+        self.client.ctx.activity.command = "Statistics"
         self._connection.send(self._server.statistics_text().encode())
 
     def _process_info(self, _payload: bytes) -> None:
@@ -265,15 +270,15 @@ class CommandHandler:
         self.responses.send_eof()
 
     def _set_option(self, payload: bytes) -> None:
-        self.client.ctx.command = "Set option"
+        self.client.ctx.activity.command = "Set option"
         option = Reader(payload, 1).uint(2)
         if option > 1:
             raise mysql_error(ER.UNKNOWN_COM_ERROR)
-        self.client.ctx.multi_statements = option == 0
+        self.client.ctx.client.multi_statements = option == 0
         self.responses.send_eof()
 
     def _reset_connection(self, payload: bytes) -> None:
-        self.client.ctx.command = "Reset Connection"
+        self.client.ctx.activity.command = "Reset Connection"
         record_command(self.responses, self.shared, payload)
 
         async def work() -> None:
@@ -288,7 +293,7 @@ class CommandHandler:
         self.client.runner.start(work())
 
     def _change_user(self, payload: bytes) -> None:
-        self.client.ctx.command = "Change user"
+        self.client.ctx.activity.command = "Change user"
         self.client.runner.start(change_user(self.responses, self.statements, payload[1:]))
 
 

@@ -246,7 +246,7 @@ class Connection(PacketChannel):
                 self.write(answer)
                 self._expected = 0
                 self.idle_since_s = self.loop.time()
-                handler.client.ctx.command_started_s = time.time()
+                handler.client.ctx.activity.command_started_s = time.time()
                 return
         except MySQLError as exc:
             self.send_error(exc)
@@ -337,8 +337,8 @@ class Connection(PacketChannel):
 
     def note_failure(self, errno: int) -> None:
         """Store the error number in the record of the running statement, if there is one."""
-        if self.handler is not None and self.handler.client.ctx.running is not None:
-            self.handler.client.ctx.running.errno = errno
+        if self.handler is not None and self.handler.client.ctx.statement.running is not None:
+            self.handler.client.ctx.statement.running.errno = errno
 
     def _results_codec(self) -> str:
         return self.handler.client.results_codec() if self.handler is not None else "utf-8"

@@ -28,8 +28,8 @@ async def run_init_connect(client: Client) -> None:
     if has_privilege(catalog, accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", ""):
         return
     await ensure_task()
-    ctx.command, ctx.state, ctx.info = "Query", "Execution of init_command", sql
-    multi_statements, ctx.multi_statements = ctx.multi_statements, True
+    ctx.activity.command, ctx.activity.state, ctx.activity.info = "Query", "Execution of init_command", sql
+    multi_statements, ctx.client.multi_statements = ctx.client.multi_statements, True
     services.statements.begin(ctx, "Query", sql)
     results = client.executor.execute(ctx, sql)
     try:
@@ -37,14 +37,14 @@ async def run_init_connect(client: Client) -> None:
             await _discard(result)
     except MySQLError as error:
         log.warning("connection %d: init_connect failed with error %d", ctx.connection_id, error.errno)
-        if ctx.running is not None:
-            ctx.running.errno = error.errno
-        who = (ctx.connection_id, ctx.database or "unconnected", ctx.login_user, ctx.login_host)
+        if ctx.statement.running is not None:
+            ctx.statement.running.errno = error.errno
+        who = (ctx.connection_id, ctx.database or "unconnected", ctx.client.login_user, ctx.client.login_host)
         raise mysql_error(ER.NEW_ABORTING_CONNECTION, *who, "init_connect command failed") from error
     finally:
         await close(results)
         services.statements.end(ctx)
-        ctx.multi_statements = multi_statements
+        ctx.client.multi_statements = multi_statements
     ctx.warnings.clear()
 
 

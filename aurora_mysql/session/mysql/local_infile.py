@@ -25,7 +25,7 @@ async def receive_infile(connection: Channel, ctx: SessionContext, request: Loca
         ConnectionError: the client disconnected or timed out.
     """
     try:
-        if not ctx.local_infile:
+        if not ctx.client.local_infile:
             raise mysql_error(ER.CLIENT_LOCAL_FILES_DISABLED)
         connection.send(b"\xfb" + request.filename.encode("utf-8", "surrogateescape"))
         return await _FileReceiver(connection, ctx, request, timeout_s).run()

@@ -88,16 +88,16 @@ class NativeLookup:
         """Replace the reason of a command that has ended in Python, if running it has shown a better one."""
         ctx, uncompiled, folded_reason = self._client.ctx, self._uncompiled, self._folded_reason
         self._forget()
-        is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
-        may_be_parameter = is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE
+        is_uncached = ctx.activity.python_reason is PythonReason.NOT_CACHED
+        may_be_parameter = is_uncached or ctx.activity.python_reason is PythonReason.JUST_LEFT_CORE
         if may_be_parameter and list_value_kinds(running.params) is None:
-            ctx.python_reason = PythonReason.PARAMETER
+            ctx.activity.python_reason = PythonReason.PARAMETER
         elif running.errno and (is_uncached or running.command == "Prepare"):
-            ctx.python_reason = PythonReason.ERROR_OR_WARNING
+            ctx.activity.python_reason = PythonReason.ERROR_OR_WARNING
         elif is_uncached and uncompiled is not None and uncompiled[0].find_known(uncompiled[1]):
-            ctx.python_reason = PythonReason.WARM_UP
-        elif folded_reason is not None and ctx.python_reason in _UNCACHED:
-            ctx.python_reason = folded_reason
+            ctx.activity.python_reason = PythonReason.WARM_UP
+        elif folded_reason is not None and ctx.activity.python_reason in _UNCACHED:
+            ctx.activity.python_reason = folded_reason
 
     def _forget(self) -> None:
         self._uncompiled = self._folded_reason = self._compile = None

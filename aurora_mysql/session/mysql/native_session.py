@@ -163,7 +163,7 @@ class NativeSession:
         """Note why Python runs the command, and return False."""
         if not self._channel.may_use_core:
             reason = PythonReason.INSTANCE_STATE
-        self._client.ctx.python_reason, self._skips_next = reason, False
+        self._client.ctx.activity.python_reason, self._skips_next = reason, False
         return False
 
     def unbind(self, statement_id: int) -> None:
@@ -310,12 +310,16 @@ class NativeSession:
             self._shared.forget()
         if self._client.tracker is not None:
             self._client.tracker.skip_changes()  # the core has reported them
-        ctx.command_started_s = time.time() - age_s
+        ctx.activity.command_started_s = time.time() - age_s
         self._channel.idle_since_s = self._channel.loop.time() - (age_s if running is None else 0)
         if running is None:
-            ctx.command, ctx.state, ctx.info = "Sleep", "", None
+            ctx.activity.command, ctx.activity.state, ctx.activity.info = "Sleep", "", None
         else:
-            ctx.command, ctx.state, ctx.info = "Query", "executing", expand_record(NativeRecord(*running)).sql
+            ctx.activity.command, ctx.activity.state, ctx.activity.info = (
+                "Query",
+                "executing",
+                expand_record(NativeRecord(*running)).sql,
+            )
 
     # -- leaving the core -------------------------------------------------------------------------------------------
 
@@ -356,7 +360,7 @@ class NativeSession:
                 ctx.transaction = transaction
             else:
                 engine.native_commits.follow(transaction, self._defer(*left.commit))
-                ctx.wait = Wait.COMMIT
+                ctx.usage.wait = Wait.COMMIT
         if left.failed is not None:
             self._fail_wait(*left.failed)
         if was_lent:
@@ -404,12 +408,12 @@ class NativeSession:
         """Show the statement that the core has started as running, and return the callback that answers it."""
         ctx, record = self._client.ctx, NativeRecord(*fields)
         ctx.last_statement = expand_record(record)
-        ctx.command, ctx.state, ctx.info = "Query", "executing", ctx.last_statement.sql
+        ctx.activity.command, ctx.activity.state, ctx.activity.info = "Query", "executing", ctx.last_statement.sql
         return partial(self._answer, response, record, time.perf_counter() - record.age_s)
 
     def _answer(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
         ctx, latency_s = self._client.ctx, time.perf_counter() - began_s
-        ctx.seen_lsn, ctx.wait = self._services.engine.visible_lsn, Wait.CPU
+        ctx.seen_lsn, ctx.usage.wait = self._services.engine.visible_lsn, Wait.CPU
         ctx.row_count = record.rows_affected if error is None else -1
         if isinstance(error, MySQLError):
             ctx.warn("Error", error.errno, error.message)

@@ -152,8 +152,8 @@ class PreparedStatements:
     def prepare(self, payload: bytes) -> None:
         client = self._client
         sql = client.decode(payload[1:])
-        client.ctx.command = "Prepare"
-        client.ctx.info = sql
+        client.ctx.activity.command = "Prepare"
+        client.ctx.activity.info = sql
         if client.password_expired:
             raise mysql_error(ER.MUST_CHANGE_PASSWORD)
         limit = self._get_limit()
@@ -213,13 +213,13 @@ class PreparedStatements:
 
     def execute(self, payload: bytes) -> None:
         client = self._client
-        client.ctx.command = "Execute"
+        client.ctx.activity.command = "Execute"
         if client.password_expired:
             raise mysql_error(ER.MUST_CHANGE_PASSWORD)
         reader = Reader(payload, 1)
         _, statement = self._get(reader, "mysqld_stmt_execute")
-        client.ctx.info = statement.sql
-        client.ctx.state = "executing"
+        client.ctx.activity.info = statement.sql
+        client.ctx.activity.state = "executing"
         running = self._server.services.statements.begin(client.ctx, "Execute", statement.sql)
         flags = reader.uint(1)
         reader.take(4)  # iteration count, always 1
@@ -246,7 +246,7 @@ class PreparedStatements:
         self._client.runner.start_eagerly(self._execute(statement, params))
 
     async def _execute(self, statement: Statement, params: Sequence[Value]) -> None:
-        self._client.ctx.wire_format = "binary"
+        self._client.ctx.activity.wire_format = "binary"
         try:
             await self._native.lookup.compile_folded()
             result = await self._executor.execute_prepared(self._client.ctx, statement.prepared, params)
@@ -289,7 +289,7 @@ class PreparedStatements:
             return
         statement.cursor = result
         statement.fetched = 0
-        if (running := client.ctx.running) is not None and isinstance(result.rows, Sequence):
+        if (running := client.ctx.statement.running) is not None and isinstance(result.rows, Sequence):
             # The statement ends here, because other statements may run between the fetches.
             running.rows_sent, running.warnings = len(result.rows), result.warnings
         data = self._responses.encode_header(result, status=constants.STATUS_CURSOR_EXISTS, force_end=True)
@@ -311,7 +311,7 @@ class PreparedStatements:
     def fetch(self, payload: bytes) -> None:
         """Handle COM_STMT_FETCH: send the next rows of the cursor."""
         client = self._client
-        client.ctx.command = "Fetch"
+        client.ctx.activity.command = "Fetch"
         reader = Reader(payload, 1)
         statement_id, statement = self._get(reader, "mysqld_stmt_fetch")
         count = reader.uint(4)
@@ -336,7 +336,7 @@ class PreparedStatements:
 
     def send_long_data(self, payload: bytes) -> None:
         """Handle COM_STMT_SEND_LONG_DATA. It has no response, so the next execution reports its errors."""
-        self._client.ctx.command = "Long Data"
+        self._client.ctx.activity.command = "Long Data"
         reader = Reader(payload, 1)
         if reader.remaining < 6:
             return
@@ -364,14 +364,14 @@ class PreparedStatements:
 
     def close(self, payload: bytes) -> None:
         """Handle COM_STMT_CLOSE, which has no response."""
-        self._client.ctx.command = "Close stmt"
+        self._client.ctx.activity.command = "Close stmt"
         if len(payload) < 5:
             return
         self.remove(Reader(payload, 1).uint(4))
 
     def reset(self, payload: bytes) -> None:
         """COM_STMT_RESET: drop long data and the cursor."""
-        self._client.ctx.command = "Reset stmt"
+        self._client.ctx.activity.command = "Reset stmt"
         _, statement = self._get(Reader(payload, 1), "mysqld_stmt_reset")
         statement.reset()
         self._responses.send_ok()

@@ -69,10 +69,10 @@ class _Recording:
         if target is None or not target.may_use_core or target.kind != state.kind or self._get_fixed() != self._fixed:
             return
         keeps_transaction = ctx.transaction is self._transaction and ctx.autocommit == self._key[0]
-        if ctx.warnings or self._key in state.replies or not (ctx.running is None or keeps_transaction):
+        if ctx.warnings or self._key in state.replies or not (ctx.statement.running is None or keeps_transaction):
             return
         if isinstance(result, Ok):
-            statement = None if ctx.running is None else self._describe(None)
+            statement = None if ctx.statement.running is None else self._describe(None)
             modes = ctx.autocommit, ctx.next_isolation, ctx.next_read_only
             state.native.add_transition(self._key, statement, target.native, modes, tracked)
             self._keep(len(tracked))
@@ -90,7 +90,7 @@ class _Recording:
 
     def _describe(self, header: tuple[bytes, int] | None) -> _native.Statement:
         """Return the running statement as the logs and the statistics need it."""
-        running = self._client.ctx.running
+        running = self._client.ctx.statement.running
         assert running is not None
         shape = running.shape or StatementShape(running.type, running.backslash_escapes, running.ansi_quotes)
         facts = StatementFacts(shape, "", frozenset(running.privileges))

@@ -151,13 +151,13 @@ class ResponseWriter:
         connection = self._connection
         data, connection.sequence = self._get_encoder(result).encode_rows(rows, connection.sequence, binary=binary)
         out.append(data)
-        if self.client.ctx.running is not None:
-            self.client.ctx.running.rows_sent += len(rows)
+        if self.client.ctx.statement.running is not None:
+            self.client.ctx.statement.running.rows_sent += len(rows)
 
     def _prepare_final_packet(self, result: Result) -> Callable[[int], bytes]:
         """Capture the session's state. Return a function that builds the final packet from MORE_RESULTS or 0."""
         status = self._executor.status_flags(self.client.ctx) | _result_status_flags(result)
-        if (running := self.client.ctx.running) is not None and not isinstance(result, LocalInfile):
+        if (running := self.client.ctx.statement.running) is not None and not isinstance(result, LocalInfile):
             running.warnings = result.warnings
             running.rows_affected = result.affected_rows if isinstance(result, Ok) else 0
         if isinstance(result, Ok):
@@ -223,8 +223,8 @@ class ResponseWriter:
             raise mysql_error(ER.QUERY_INTERRUPTED)
         connection = self._connection
         connection.sequence = self._get_encoder(result).encoded_rows(rows, connection.sequence, out)
-        if self.client.ctx.running is not None:
-            self.client.ctx.running.rows_sent += len(rows)
+        if self.client.ctx.statement.running is not None:
+            self.client.ctx.statement.running.rows_sent += len(rows)
         for data in out:  # joining would copy megabytes
             connection.write(data)
         out.clear()

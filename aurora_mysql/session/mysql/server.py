@@ -214,7 +214,10 @@ class SqlServer:
             for other in [other for other in self.connections.other_sessions.values() if other.is_idle]:
                 other.disconnect(mysql_error(ER.SERVER_SHUTDOWN))
             for connection in list(self.connections.sessions.values()):
-                if connection.handler is not None and connection.handler.client.ctx.command in DUMP_COMMANDS.values():
+                if (
+                    connection.handler is not None
+                    and connection.handler.client.ctx.activity.command in DUMP_COMMANDS.values()
+                ):
                     connection.disconnect()  # the command never ends, and the replica reconnects
                 elif not (connection.busy or (self.is_transferring and connection.is_receiving)):
                     self.try_release_session(connection)

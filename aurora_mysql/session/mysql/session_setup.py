@@ -14,6 +14,7 @@ from aurora_mysql.session.mysql.protocol.client_packets import LoginRequest
 from aurora_mysql.session.mysql.protocol.compression import LEVELS, choose_algorithm
 from aurora_mysql.session.mysql.session_states import SessionStart
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo
 
 
 @lru_cache(maxsize=4096)
@@ -59,12 +60,9 @@ def new_context(
     connection: Channel, user: User, request: LoginRequest, start: SessionStart | None = None
 ) -> SessionContext:
     """Return the session of an authenticated client, which `start` may describe. Raises 3032 in offline mode."""
-    ctx = SessionContext(
-        connection.connection_id,
-        user,
+    info = ClientInfo(
         login_user=request.user,
         login_host=display_host(connection.peer_host),
-        variables={} if start is None else start.state.variables,
         found_rows_flag=bool(request.capabilities & constants.CLIENT_FOUND_ROWS),
         multi_statements=bool(request.capabilities & constants.CLIENT_MULTI_STATEMENTS),
         local_infile=bool(request.capabilities & constants.CLIENT_LOCAL_FILES),
@@ -72,6 +70,12 @@ def new_context(
         dialled_port=connection.dialled_port,
         program_name=request.attributes.get("program_name", ""),
         client_library=request.attributes.get("_client_name", ""),
+    )
+    ctx = SessionContext(
+        connection.connection_id,
+        user,
+        info,
+        variables={} if start is None else start.state.variables,
     )
     ctx.status["Ssl_version"], ctx.status["Ssl_cipher"] = connection.tls_details
     if algorithm := choose_algorithm(request.capabilities):

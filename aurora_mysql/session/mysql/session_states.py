@@ -86,7 +86,7 @@ class SessionStates:
         self, ctx: SessionContext, capabilities: int, collation_id: int, max_packet_bytes: int
     ) -> SessionState | None:
         """Return the state of a session whose client has these options, or None if it can share no statements."""
-        if ctx.table_locks or ctx.temporary.tables or ctx.programs or ctx.xa is not None:
+        if ctx.table_locks or ctx.temporary.tables or ctx.call_stack.programs or ctx.xa is not None:
             return None
         self._expire()
         kind = id(ctx.user), ctx.roles, ctx.database, capabilities, collation_id, max_packet_bytes
@@ -128,7 +128,7 @@ class SessionStates:
             results.deprecates_eof,
             max_command_bytes=min(MAX_NATIVE_BYTES, max_packet_bytes),
             record_above_s=-1.0 if services.native_statistics.wants_every_record else ctx.long_query_time_s,
-            counts_found_rows=ctx.found_rows_flag,
+            counts_found_rows=ctx.client.found_rows_flag,
             checks_foreign_keys=bool(get("foreign_key_checks", True)),
             uses_real_time=not get("timestamp"),
             isolation=ctx.get_variable("transaction_isolation"),

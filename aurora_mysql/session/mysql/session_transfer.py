@@ -26,6 +26,7 @@ from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.sql.access.server_modes import check_online
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo
 from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
 
 log = logging.getLogger(__name__)
@@ -118,8 +119,8 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
 
 def _describe_context(ctx: SessionContext) -> _Context:
     return {
-        "login_user": ctx.login_user,
-        "login_host": ctx.login_host,
+        "login_user": ctx.client.login_user,
+        "login_host": ctx.client.login_host,
         "database": ctx.database,
         "variables": ctx.variables,
         "user_variables": {name: drop_collation(value) for name, value in ctx.user_variables.items()},
@@ -129,13 +130,13 @@ def _describe_context(ctx: SessionContext) -> _Context:
         "last_insert_id": ctx.last_insert_id,
         "row_count": ctx.row_count,
         "found_rows": ctx.found_rows,
-        "found_rows_flag": ctx.found_rows_flag,
-        "tls": ctx.tls,
-        "multi_statements": ctx.multi_statements,
-        "local_infile": ctx.local_infile,
-        "program_name": ctx.program_name,
-        "client_library": ctx.client_library,
-        "connected_at_s": ctx.connected_at_s,
+        "found_rows_flag": ctx.client.found_rows_flag,
+        "tls": ctx.client.tls,
+        "multi_statements": ctx.client.multi_statements,
+        "local_infile": ctx.client.local_infile,
+        "program_name": ctx.client.program_name,
+        "client_library": ctx.client.client_library,
+        "connected_at_s": ctx.client.connected_at_s,
         "status": ctx.status,
         "prepared_sql": {name: source.sql for name, source in ctx.prepared_sql.items()},
     }
@@ -215,14 +216,24 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
     # Earlier releases don't send the status, and empty values would tell the client that it has no TLS.
     unknown_tls: dict[str, Value] = {"Ssl_version": "unknown", "Ssl_cipher": "unknown"}
     active, mandatory = ([(role, host) for role, host in roles] for roles in session["roles"])
-    return SessionContext(
-        connection.connection_id,
-        user,
-        roles=tuple(active),
-        mandatory_roles=frozenset(mandatory),
+    info = ClientInfo(
         dialled_port=connection.dialled_port,
         login_user=fields.get("login_user", ""),
         login_host=fields.get("login_host", ""),
+        found_rows_flag=fields.get("found_rows_flag", False),
+        tls=fields.get("tls", False),
+        multi_statements=fields.get("multi_statements", False),
+        local_infile=fields.get("local_infile", False),
+        program_name=fields.get("program_name", ""),
+        client_library=fields.get("client_library", ""),
+        connected_at_s=fields.get("connected_at_s", time.time()),
+    )
+    return SessionContext(
+        connection.connection_id,
+        user,
+        info,
+        roles=tuple(active),
+        mandatory_roles=frozenset(mandatory),
         database=fields.get("database", ""),
         variables=fields.get("variables", {}),
         user_variables=fields.get("user_variables", {}),
@@ -232,12 +243,5 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
         last_insert_id=fields.get("last_insert_id", 0),
         row_count=fields.get("row_count", -1),
         found_rows=fields.get("found_rows", 0),
-        found_rows_flag=fields.get("found_rows_flag", False),
-        tls=fields.get("tls", False),
-        multi_statements=fields.get("multi_statements", False),
-        local_infile=fields.get("local_infile", False),
-        program_name=fields.get("program_name", ""),
-        client_library=fields.get("client_library", ""),
-        connected_at_s=fields.get("connected_at_s", time.time()),
         status=fields.get("status", unknown_tls if fields.get("tls") else {}),
     )

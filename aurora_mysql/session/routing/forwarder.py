@@ -186,8 +186,12 @@ class Forwarder:
 
     async def _forward(self, payload: bytes, text: bytes, options: int) -> None:
         ctx, began_s = self._handler.client.ctx, time.perf_counter()
-        ctx.command, ctx.state, ctx.info = "Query", "executing on the writer", self._handler.client.decode(text)
-        ctx.command_started_s = time.time()
+        ctx.activity.command, ctx.activity.state, ctx.activity.info = (
+            "Query",
+            "executing on the writer",
+            self._handler.client.decode(text),
+        )
+        ctx.activity.command_started_s = time.time()
         self.state.set_counters(self._tracker.counters)
         link = await self._writer.run(
             payload,

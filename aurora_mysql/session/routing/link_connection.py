@@ -151,7 +151,11 @@ class LinkConnection(Connection):
         handler.mark_idle()
         if text:
             ctx = handler.client.ctx
-            ctx.command, ctx.state, ctx.info = "Query", "executing on a reader", handler.client.decode(text)
+            ctx.activity.command, ctx.activity.state, ctx.activity.info = (
+                "Query",
+                "executing on a reader",
+                handler.client.decode(text),
+            )
 
     # -- running a command ----------------------------------------------------------------------------------------
 
@@ -252,7 +256,7 @@ class LinkConnection(Connection):
 
     @property
     def secure(self) -> bool:
-        return self._tls_details is not None or (self.handler is not None and self.handler.client.ctx.tls)
+        return self._tls_details is not None or (self.handler is not None and self.handler.client.ctx.client.tls)
 
     @property
     def tls_details(self) -> tuple[str, str]:

@@ -16,7 +16,8 @@ from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.routing.link_protocol import Changes, Counters
 from aurora_mysql.session.routing.shared_state import IDENTITY, LIMITS, ORIGIN, PREPARED_SQL, STATEMENT
 from aurora_mysql.sql.context.prepared_statement import StatementSource
-from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo, Warning_
 from aurora_mysql.sql.result import CollatedText, Value, add_collation
 
 _SETTINGS: Final = "settings"
@@ -208,7 +209,7 @@ class StateTracker:
         ctx.autocommit = settings.get("autocommit", ctx.autocommit)
         ctx.next_isolation = settings.get("next_isolation", ctx.next_isolation)
         ctx.next_read_only = settings.get("next_read_only", ctx.next_read_only)
-        ctx.multi_statements = settings.get("multi_statements", ctx.multi_statements)
+        ctx.client.multi_statements = settings.get("multi_statements", ctx.client.multi_statements)
         ctx.roles = settings.get("roles", ctx.roles)
         self._settings = _describe_settings(handler.client)
         handler.shared.forget()
@@ -279,9 +280,7 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
         if server.services.processes.get(fields["id"]) is not None:
             raise mysql_error(ER.SERVER_SHUTDOWN)
         connection.connection_id = fields["id"]
-    ctx = SessionContext(
-        connection.connection_id,
-        user,
+    info = ClientInfo(
         login_user=fields["login_user"],
         login_host=fields["login_host"],
         found_rows_flag=fields["found_rows_flag"],
@@ -290,6 +289,11 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
         program_name=fields["program_name"],
         client_library=fields["client_library"],
         connected_at_s=fields["connected_at_s"],
+    )
+    ctx = SessionContext(
+        connection.connection_id,
+        user,
+        info,
         status=fields["status"],
     )
     return CommandHandler(Client(connection, ctx, fields["capabilities"], fields["collation_id"]))
@@ -302,14 +306,14 @@ def _describe_identity(handler: CommandHandler) -> _Identity:
         "account": (ctx.user.user, ctx.user.host),
         "capabilities": handler.client.capabilities,
         "collation_id": handler.client.collation_id,
-        "login_user": ctx.login_user,
-        "login_host": ctx.login_host,
-        "found_rows_flag": ctx.found_rows_flag,
-        "local_infile": ctx.local_infile,
-        "tls": ctx.tls,
-        "program_name": ctx.program_name,
-        "client_library": ctx.client_library,
-        "connected_at_s": ctx.connected_at_s,
+        "login_user": ctx.client.login_user,
+        "login_host": ctx.client.login_host,
+        "found_rows_flag": ctx.client.found_rows_flag,
+        "local_infile": ctx.client.local_infile,
+        "tls": ctx.client.tls,
+        "program_name": ctx.client.program_name,
+        "client_library": ctx.client.client_library,
+        "connected_at_s": ctx.client.connected_at_s,
         "status": ctx.status,
     }
 
@@ -322,7 +326,7 @@ def _describe_settings(client: Client) -> _Settings:
         "autocommit": ctx.autocommit,
         "next_isolation": ctx.next_isolation,
         "next_read_only": ctx.next_read_only,
-        "multi_statements": ctx.multi_statements,
+        "multi_statements": ctx.client.multi_statements,
         "roles": ctx.roles,
         "mandatory_roles": ctx.mandatory_roles,
         "password_expired": client.password_expired,

@@ -145,13 +145,18 @@ def check_grant_option(
         if name not in held and (name, column.lower()) not in column_grants:
             if any(other == name for other, _ in column_grants):
                 raise mysql_error(
-                    ER.COLUMNACCESS_DENIED_ERROR, name, ctx.user.user, ctx.login_host or ctx.user.host, column, table
+                    ER.COLUMNACCESS_DENIED_ERROR,
+                    name,
+                    ctx.user.user,
+                    ctx.client.login_host or ctx.user.host,
+                    column,
+                    table,
                 )
             raise _access_denied_error(ctx, name, database, table)
 
 
 def _access_denied_error(ctx: SessionContext, privilege: str, database: str, table: str) -> MySQLError:
-    user, host = ctx.user.user, ctx.login_host or ctx.user.host
+    user, host = ctx.user.user, ctx.client.login_host or ctx.user.host
     routine = parse_routine_level(table)
     if routine is not None:
         return mysql_error(ER.PROCACCESS_DENIED_ERROR, privilege.lower(), user, host, f"{database}.{routine[1]}")

@@ -244,7 +244,7 @@ def check_required(catalog: Catalog, ctx: SessionContext, needs: Iterable[Contex
         if definer is not None and definer not in catalog.users:
             if need.security_ctx.view is None or has_privilege(catalog, own, "SUPER", "", ""):
                 raise mysql_error(ER.NO_SUCH_USER, *definer)
-            raise mysql_error(ER.ACCESS_DENIED_ERROR, user.user, ctx.login_host or user.host, "YES")
+            raise mysql_error(ER.ACCESS_DENIED_ERROR, user.user, ctx.client.login_host or user.host, "YES")
         accounts = own if definer is None else _accounts_of_definer(catalog, definer)
         error = _find_privilege_error(catalog, ctx, accounts, need)
         if error is not None:
@@ -293,7 +293,7 @@ def _find_privilege_error(
 ) -> MySQLError | None:
     """Return the error for the first requirement that `accounts` don't meet, or None. A table privilege covers all
     columns. A privilege on any one column is enough to count rows."""
-    user, host = needs.security_ctx.account or (ctx.user.user, ctx.login_host or ctx.user.host)
+    user, host = needs.security_ctx.account or (ctx.user.user, ctx.client.login_host or ctx.user.host)
     column_error: MySQLError | None = None
     for need in sorted(needs.privileges | needs.columns.keys(), key=lambda need: _order(need, needs)):
         privilege, database, table = need

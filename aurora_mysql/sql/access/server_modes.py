@@ -66,5 +66,5 @@ def _may_stay_connected(catalog: Catalog, ctx: SessionContext) -> bool:
     if user is None:
         return False
     # While a stored program runs, the active roles are those of its definer.
-    accounts = frozenset((ctx.login_account,)) if ctx.programs else accounts_of(catalog, ctx)
+    accounts = frozenset((ctx.login_account,)) if ctx.call_stack.programs else accounts_of(catalog, ctx)
     return has_privilege(catalog, accounts | expand_roles(catalog, user.default_roles), "CONNECTION_ADMIN", "", "")

@@ -46,7 +46,7 @@ class SessionCall:
     arguments: Sequence[BoundExpr]
 
     def read_result(self, ctx: SessionContext, _: object) -> Value:
-        return ctx.call_results.get(self.number)
+        return ctx.statement.call_results.get(self.number)
 
 
 class RowCall(Protocol):

@@ -66,7 +66,7 @@ def statement_time(ctx: SessionContext) -> dt.datetime:
     fixed = ctx.variables.get("timestamp")
     if fixed:
         return dt.datetime.fromtimestamp(float(fixed), dt.UTC)
-    return ctx.statement_time or dt.datetime.now(dt.UTC)
+    return ctx.statement.start_time or dt.datetime.now(dt.UTC)
 
 
 def to_session_time(timestamp: dt.datetime, ctx: SessionContext) -> dt.datetime:

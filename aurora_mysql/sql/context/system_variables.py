@@ -247,7 +247,7 @@ class SystemVariables:
 
     def _value(self, name: str, ctx: SessionContext, scope: str | None) -> Value:
         if name in self._computed:
-            return ctx.dialled_port if name == "port" and ctx.dialled_port else self._computed[name]()
+            return ctx.client.dialled_port if name == "port" and ctx.client.dialled_port else self._computed[name]()
         variable = VARIABLES.get(name)
         if variable is None:
             raise mysql_error(ER.UNKNOWN_SYSTEM_VARIABLE, name)
@@ -263,7 +263,7 @@ class SystemVariables:
         if name in ("last_insert_id", "identity"):
             return ctx.last_insert_id
         if name in _DIAGNOSTIC_COUNTS:
-            conditions = (*ctx.previous_warnings, *ctx.warnings)
+            conditions = (*ctx.statement.previous_warnings, *ctx.warnings)
             return sum(name == "warning_count" or condition.level == "Error" for condition in conditions)
         if name == "pseudo_thread_id":
             return ctx.connection_id

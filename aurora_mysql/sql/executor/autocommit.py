@@ -40,7 +40,7 @@ async def run_plan(
     if not services.engine.is_writer and writes_stored_tables(plan, ctx):
         raise mysql_error(ER.READ_ONLY_MODE)
     if plan.writes:
-        ctx.cancel_time_limit()  # WITH may begin a write
+        ctx.statement.cancel_time_limit()  # WITH may begin a write
         await _wait_for_global_read_lock(services.engine, ctx)
         # read_only exempts the control of replication, which only the engine can tell apart.
         if not ctx.temporary.tables and not isinstance(plan, ActionPlan):
@@ -48,11 +48,11 @@ async def run_plan(
     if plan.is_ddl:
         if ctx.draft is None:
             await statements.commit(ctx)
-        ctx.ddl_text = text
+        ctx.ddl.text = text
         try:
             return await plan.run(ctx, None, params)
         finally:
-            ctx.ddl_text = ""
+            ctx.ddl.text = ""
     if plan.writes or ctx.diagnostics is not None:
         diagnostics(ctx).strict = _is_strict(plan, ctx)
     if not plan.needs_transaction:
@@ -135,7 +135,7 @@ async def _run_in_transaction(
         transaction.rollback_to_mark(savepoint)
         raise
     finally:
-        ctx.locks_program_reads = False
+        ctx.call_stack.locks_program_reads = False
         _end_statement_view(transaction, result)
 
 
@@ -188,21 +188,26 @@ async def _run_autocommit(
         await transaction.rollback()
         raise
     finally:
-        ctx.locks_program_reads = False
+        ctx.call_stack.locks_program_reads = False
 
 
 async def _commit_statement(ctx: SessionContext, transaction: Transaction) -> None:
     """Commit an autocommit statement. Neither the time limit nor KILL may then fail a query that has written."""
     if transaction.has_writes:
-        ctx.cancel_time_limit()
-    running = ctx.running
-    if await transaction.commit() and running is not None and running.type in QUERY_TYPES and not ctx.programs:
+        ctx.statement.cancel_time_limit()
+    running = ctx.statement.running
+    if (
+        await transaction.commit()
+        and running is not None
+        and running.type in QUERY_TYPES
+        and not ctx.call_stack.programs
+    ):
         running.has_committed, ctx.kill_query = True, False
 
 
 def _start_plan(plan: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Awaitable[Result]:
-    ctx.locks_program_reads = plan.writes and tx.locks_sources
-    if ctx.wire_format and ctx.variables.get("character_set_results") in _UTF8:
+    ctx.call_stack.locks_program_reads = plan.writes and tx.locks_sources
+    if ctx.activity.wire_format and ctx.variables.get("character_set_results") in _UTF8:
         packed = getattr(plan, "run_packed", None)
         if packed is not None:
             return packed(ctx, tx, params)  # type: ignore[no-any-return]

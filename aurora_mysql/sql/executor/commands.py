@@ -198,7 +198,7 @@ def _link_programs(
     plan: Plan, program: RowProgram | None, writes: Sequence[WritePlan], ctx: SessionContext
 ) -> list[Link]:
     """Return the statement's functions and triggers. Raises the MySQLError that keeps one of them from running."""
-    ctx = ctx if ctx.programs else _as_in_core(ctx)
+    ctx = ctx if ctx.call_stack.programs else _as_in_core(ctx)
     sites = [*(program.functions if program else ()), *(site for write in writes for site in write.functions)]
     links = [link_function(site, ctx) for site in {site.name: site for site in sites}.values()]
     for write in {write.writer.table.id: write for write in writes}.values():

@@ -21,6 +21,7 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined, run_as
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import ClientInfo
 from aurora_mysql.sql.executor.event_history import load_history, record_progress
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.sql_prepare import try_call_from_program
@@ -163,7 +164,9 @@ class EventScheduler:
 
     def _launch(self, event: Event, *, last: bool) -> None:
         account, _, host = event.creation.definer.rpartition("@")
-        ctx = SessionContext(self._services.processes.next_id(), User(account, host), account, host, event.database)
+        ctx = SessionContext(
+            self._services.processes.next_id(), User(account, host), ClientInfo(account, host), event.database
+        )
         task = asyncio.create_task(self._execute(event, ctx, last))
         self._running[task] = ctx
         task.add_done_callback(lambda done: self._running.pop(done, None))
@@ -175,7 +178,7 @@ class EventScheduler:
         services.variables.begin_session(ctx)
         ctx.autocommit = True  # no client could commit an event's transaction
         ctx.set_variables({"time_zone": event.time_zone})
-        ctx.command, ctx.state = "Connect", "executing event"
+        ctx.activity.command, ctx.activity.state = "Connect", "executing event"
         services.processes.add(ctx)
         key = ("EVENT", event.database, event.name)
         try:
@@ -204,7 +207,7 @@ class EventScheduler:
         replacement = dataclasses.replace(event, status="DISABLED") if event.preserve else None
         ctx = SessionContext(0, User(""), database=event.database)
         if replacement is None:
-            ctx.ddl_text = f"DROP EVENT IF EXISTS {backtick(event.name)}"
+            ctx.ddl.text = f"DROP EVENT IF EXISTS {backtick(event.name)}"
         try:
             async with services.engine.schema.with_table_exclusive(ctx, ()):
                 if services.engine.catalog.events.get(key) is event:  # it may have changed during the wait

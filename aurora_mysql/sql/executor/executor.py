@@ -149,16 +149,16 @@ class Executor:
             return
         for statement in statements:
             check_parameters(statement)
-        if len(statements) > 1 and not ctx.multi_statements:
+        if len(statements) > 1 and not ctx.client.multi_statements:
             raise syntax_error(statements[1].text, 0)
         only = sql if len(statements) == 1 else None
         self.services.status["Questions"] += len(statements) - 1  # the session has counted the command
         for statement in statements:
-            if ctx.running is not None:
+            if ctx.statement.running is not None:
                 if statement is not statements[0]:  # the session has sent the previous statement's rows
                     self.services.statements.end(ctx)
                     self.services.statements.begin(ctx, "Query", statement.text)
-                ctx.running.sql, ctx.running.type = only or statement.text, statement.type
+                ctx.statement.running.sql, ctx.statement.running.type = only or statement.text, statement.type
             source = None
             if statement.type == "EXECUTE" and sql_prepare.is_stored_call(ctx, statement):
                 source, statement = sql_prepare.bind_execute(ctx, statement)
@@ -231,9 +231,9 @@ class Executor:
     ) -> AsyncGenerator[Result, None]:
         """Yield the result sets of a procedure, then its OK."""
         self.services.status["Com_call_procedure"] += 1
-        if ctx.running is not None:
-            ctx.running.type = "CALL"
-        ctx.kill_query, ctx.wire_format, ctx.wait = ctx.killed, "", Wait.CPU
+        if ctx.statement.running is not None:
+            ctx.statement.running.type = "CALL"
+        ctx.kill_query, ctx.activity.wire_format, ctx.usage.wait = ctx.killed, "", Wait.CPU
         ctx.warnings.clear()
         ctx.row_count = 0
         try:
@@ -282,8 +282,8 @@ class Executor:
         self, ctx: SessionContext, entry: KnownStatement, params: Sequence[Value], statement: Callable[[], Statement]
     ) -> Result:
         """Run a text cache entry. If its plan is stale, plan `statement()` again."""
-        if ctx.running is not None:
-            ctx.running.shape = entry.shape
+        if ctx.statement.running is not None:
+            ctx.statement.running.shape = entry.shape
         if entry.found is None:
             assert entry.statement is not None
             return await verbs.run_transaction_control(self.services, ctx, statement() if params else entry.statement)
@@ -332,10 +332,10 @@ class Executor:
         """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation."""
         self.services.status[counter] += 1
         began_s = perf_counter()
-        if ctx.running is not None:
-            ctx.running.type = keyword
-        ctx.kill_query, ctx.wait = ctx.killed, Wait.CPU
-        ctx.statement_time = dt.datetime.now(dt.UTC)
+        if ctx.statement.running is not None:
+            ctx.statement.running.type = keyword
+        ctx.kill_query, ctx.usage.wait = ctx.killed, Wait.CPU
+        ctx.statement.start_time = dt.datetime.now(dt.UTC)
         if ctx.warnings and keyword not in _KEEP_WARNINGS:
             ctx.clear_warnings()
         try:
@@ -353,7 +353,7 @@ class Executor:
             log.warning("%s: %s", statement_prefix(text), error)
             raise map_duckdb_error(error) from None
         finally:
-            ctx.statement_time, ctx.previous_warnings = None, ()
+            ctx.statement.start_time, ctx.statement.previous_warnings = None, ()
             if ctx.user is not INTERNAL_USER:  # the console's polling would distort the clients' latency
                 self.services.times.record(counter, began_s)
         warning_count = min(len(ctx.warnings), 65535) if keyword not in _KEEP_WARNINGS else 0
@@ -392,13 +392,13 @@ class Executor:
         if keyword == "DROP" and len(statement.tokens) > 1 and statement.tokens[1].upper() == "PREPARE":
             return await self._sql_prepared(ctx, statement)
         # In a stored program, the warnings would start its handlers.
-        warnings = () if ctx.programs else find_form_warnings(statement)
+        warnings = () if ctx.call_stack.programs else find_form_warnings(statement)
         user_variables, warning_count = ctx.user_variables.copy(), len(ctx.warnings)
         _warn_about_forms(ctx, warnings)
         for _ in range(MAX_REPLANS):
             cached, params = await self.planning.plan_any(ctx, statement)
             self.planning.check_privileges(ctx, cached)
-            if cached.hint_warnings and not ctx.programs:
+            if cached.hint_warnings and not ctx.call_stack.programs:
                 _warn_about_forms(ctx, cached.hint_warnings)
             catalog = self.engine.catalog
             try:
@@ -481,7 +481,7 @@ class Executor:
         """PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], DEALLOCATE|DROP PREPARE name."""
         if statement.type == "EXECUTE":
             source, bound = sql_prepare.bind_execute(ctx, statement)
-            limit_ms = 0 if ctx.programs else get_time_limit_ms(ctx, bound.type, read_hints(bound))
+            limit_ms = 0 if ctx.call_stack.programs else get_time_limit_ms(ctx, bound.type, read_hints(bound))
             with use_database_of(source, self.engine, ctx):
                 work = self._run(ctx, bound)
                 return await (run_within(self.services, ctx, limit_ms, work) if limit_ms else work)
@@ -489,8 +489,8 @@ class Executor:
             name, sql = sql_prepare.parse_prepare(ctx, statement)
             ctx.prepared_sql.pop(name, None)  # also if the new statement is invalid
             ctx.prepared_sql[name] = (await self.prepare(ctx, ctx.make_source(sql))).source
-            if ctx.running is not None and ctx.running.type == "PREPARE":
-                ctx.running.privileges.clear()  # no table has been used yet
+            if ctx.statement.running is not None and ctx.statement.running.type == "PREPARE":
+                ctx.statement.running.privileges.clear()  # no table has been used yet
             return Ok(info="Statement prepared")
         sql_prepare.deallocate(ctx, statement)
         return Ok()

@@ -96,11 +96,11 @@ class Planning:
             self._engine.irregular_values.version,
             self._engine.case_stats.generation,
             ctx.settings,
-            bool(ctx.programs),
+            bool(ctx.call_stack.programs),
             (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
             statements.reads_lock(self.services, ctx) if reads_lock is None else reads_lock,
-            ctx.locks_program_reads,
-            ctx.locks_value_reads and self._engine.is_writer,
+            ctx.call_stack.locks_program_reads,
+            ctx.call_stack.locks_value_reads and self._engine.is_writer,
             self.services.variables.global_value("ngram_token_size"),
             self.services.variables.global_value("log_queries_not_using_indexes"),
         )
@@ -175,7 +175,7 @@ class Planning:
         """Return the plan for one execution of an INSERT of several rows, which runs the plan of their sample."""
         sample: Statement | None = statement
         # A stored program compiles the plan of a short statement.
-        if statement.rows is None and (not ctx.programs or len(statement.tokens) > TOKEN_THRESHOLD):
+        if statement.rows is None and (not ctx.call_stack.programs or len(statement.tokens) > TOKEN_THRESHOLD):
             read = partial(try_read_token_rows, statement)
             sample = await self._threads.run(ctx, statement.length, read) if self._is_expensive(statement) else read()
         if sample is None or sample.rows is None:
@@ -189,7 +189,7 @@ class Planning:
         self, ctx: SessionContext, statement: Statement
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
         """Return the plan for longer IN lists and its parameters, or None if the statement needs a plan of its own."""
-        padded = None if ctx.programs else self._padding.try_pad(statement)
+        padded = None if ctx.call_stack.programs else self._padding.try_pad(statement)
         if padded is None or statements.reads_lock(self.services, ctx):
             return None
         warning_count = len(ctx.warnings)
@@ -320,15 +320,15 @@ class Planning:
         The privileges also go into the statement's record, where they identify the tables that it uses. An XA
         transaction that is no longer active may use none (1399).
         """
-        if cached.scans_table and ctx.running is not None:
-            ctx.running.scans_table = True
+        if cached.scans_table and ctx.statement.running is not None:
+            ctx.statement.running.scans_table = True
         if not cached.needs:
             return
         if ctx.xa is not None and any(uses_tables(required.privileges) for required in cached.needs):
             statements.check_xa_active(ctx.xa)
-        if ctx.running is not None:
+        if ctx.statement.running is not None:
             for required in cached.needs:
-                ctx.running.privileges |= required.privileges
+                ctx.statement.running.privileges |= required.privileges
         check_key = (ctx.user.user, ctx.user.host, ctx.roles, self._engine.catalog.version)
         if check_key in cached.allowed_for:
             return

@@ -55,7 +55,7 @@ def use_database_of(source: StatementSource, engine: Engine, ctx: SessionContext
 
 def record_source(ctx: SessionContext, source: StatementSource) -> None:
     """Have the logs and digests read the running statement in the database and sql_mode of `source`."""
-    running = ctx.running
+    running = ctx.statement.running
     if running is not None and (source.database, source.sql_mode) != (ctx.database, ctx.settings.sql_mode_text):
         shape = make_shape("", source)
         running.database = source.database
@@ -82,7 +82,7 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
         if cached.headings and prepared.columns is not None:
             prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))
         prepared.shared = cached.plan.cacheable or isinstance(cached.plan, ScannedInsert)
-    if not ctx.programs:
+    if not ctx.call_stack.programs:
         await _warn_if_invalid(planning, ctx, statement)
     return prepared
 

@@ -31,10 +31,10 @@ async def run_within(services: InstanceServices, ctx: SessionContext, limit_ms: 
     await ensure_task()
     deadline_s = perf_counter() + limit_ms / 1000
     try:
-        async with asyncio.timeout(limit_ms / 1000) as ctx.time_limit:
+        async with asyncio.timeout(limit_ms / 1000) as ctx.statement.time_limit:
             result = await work
     finally:
-        ctx.time_limit = None
+        ctx.statement.time_limit = None
     if isinstance(result, EncodedResult) and isinstance(rows := result.rows, AsyncIterator):
         result.rows = ClosingStream(_read_within(services, rows, deadline_s - perf_counter()), partial(close, rows))
     return result

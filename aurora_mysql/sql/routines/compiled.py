@@ -83,7 +83,7 @@ def get_runner(services: InstanceServices) -> ProgramRunner:
 
 def read_shared_clock_us(ctx: SessionContext) -> int | None:
     """Return the time that all steps must use, or None if each statement has its own."""
-    is_fixed = ctx.statement_time is not None or ctx.variables.get("timestamp")
+    is_fixed = ctx.statement.start_time is not None or ctx.variables.get("timestamp")
     return (statement_time(ctx) - _EPOCH) // _MICROSECOND if is_fixed else None
 
 

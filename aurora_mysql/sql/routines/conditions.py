@@ -5,7 +5,8 @@ from __future__ import annotations
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import RaisedCondition
 from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error
-from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
+from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
+from aurora_mysql.sql.context.session_parts import Warning_
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
 from aurora_mysql.sql.routines.variables import Variables

@@ -15,7 +15,8 @@ from aurora_mysql.core.types import ProgramOptions, RaisedCondition
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session_parts import Warning_
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, OutParameters, ResultSet
 from aurora_mysql.sql.result_types import from_type
@@ -194,7 +195,7 @@ class Invocation(Variables):
             bound = self.bind(statement) if task.into else self.bind_result(statement, is_compiled=is_typed)
             result = Ok() if self.try_set_counter(statement) else await self.runner(ctx, bound, self.tx)
         finally:
-            ctx.previous_warnings = ()
+            ctx.statement.previous_warnings = ()
         if isinstance(result, Ok):
             ctx.row_count = result.affected_rows
         elif isinstance(result, ResultSet):
@@ -267,7 +268,9 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
         async with aclosing(callee.run()) as results:
             async for result in results:
                 if caller.tx is not None:
-                    raise mysql_error(ER.SP_NO_RETSET, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
+                    raise mysql_error(
+                        ER.SP_NO_RETSET, "function" if ctx.call_stack.programs[0][0] == "FUNCTION" else "trigger"
+                    )
                 yield result
     if isinstance(caller, Invocation):
         caller.callee_warnings = callee.final_warnings

@@ -107,12 +107,12 @@ def program_context(
         MySQLError: 1449 if the definer does not exist; 1456 or 1424 for nesting that is too deep or recursive.
     """
     kind, database, program = name
-    if name in ctx.programs and kind != "PROCEDURE":
+    if name in ctx.call_stack.programs and kind != "PROCEDURE":
         raise mysql_error(ER.SP_NO_RECURSION)
     max_recursion = int(ctx.variables.get("max_sp_recursion_depth", 0))
-    if ctx.programs.count(name) > max_recursion:
+    if ctx.call_stack.programs.count(name) > max_recursion:
         raise mysql_error(ER.SP_RECURSION_LIMIT, max_recursion, program)
-    if len(ctx.programs) >= _MAX_DEPTH:
+    if len(ctx.call_stack.programs) >= _MAX_DEPTH:
         raise MySQLError(
             ER.SP_RECURSION_LIMIT,
             "HY000",
@@ -126,15 +126,15 @@ def program_context(
             raise mysql_error(ER.NO_SUCH_USER, account, host)
         user, roles = definer, definer.default_roles
     saved = ctx.user, ctx.roles, ctx.database, ctx.settings.sql_mode_text
-    ctx.programs.append(name)
-    ctx.busy_tables.extend(busy)
+    ctx.call_stack.programs.append(name)
+    ctx.call_stack.busy_tables.extend(busy)
     ctx.user, ctx.roles, ctx.database = user, roles, database
     ctx.set_variables({"sql_mode": creation.sql_mode})
     try:
         yield
     finally:
-        ctx.programs.pop()
-        del ctx.busy_tables[len(ctx.busy_tables) - len(busy) :]
+        ctx.call_stack.programs.pop()
+        del ctx.call_stack.busy_tables[len(ctx.call_stack.busy_tables) - len(busy) :]
         ctx.user, ctx.roles, ctx.database, mode = saved
         ctx.set_variables({"sql_mode": mode})
 
@@ -142,10 +142,10 @@ def program_context(
 @contextmanager
 def within_statement(ctx: SessionContext) -> Iterator[None]:
     """Keep a function or trigger from changing what the client sees for its statement. Errors become ProgramError."""
-    saved = ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, list(ctx.warnings)
+    saved = ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.statement.id_from_function, list(ctx.warnings)
     try:
         yield
     except MySQLError as error:
         raise ProgramError(error.errno, error.sqlstate, error.message) from None
     finally:
-        ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, ctx.warnings[:] = saved
+        ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.statement.id_from_function, ctx.warnings[:] = saved

@@ -132,5 +132,5 @@ def check_row_references(trigger: Trigger, table: Table) -> None:
 
 def check_not_busy(table: Table, ctx: SessionContext) -> None:
     """Raise 1442 if a trigger or function writes a table that the invoking statement is using."""
-    if ctx.busy_tables and (table.database, table.name) in ctx.busy_tables:
+    if ctx.call_stack.busy_tables and (table.database, table.name) in ctx.call_stack.busy_tables:
         raise mysql_error(ER.CANT_UPDATE_USED_TABLE_IN_SF_OR_TRG, table.name)

@@ -7,7 +7,8 @@ from contextlib import contextmanager
 from itertools import pairwise
 
 from aurora_mysql.errors import ER, ERRORS, MySQLError
-from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
+from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
+from aurora_mysql.sql.context.session_parts import Warning_
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
@@ -29,12 +30,12 @@ _AGGREGATES = word_set("COUNT SUM AVG MIN MAX GROUP_CONCAT OVER")
 @contextmanager
 def locking_subqueries(ctx: SessionContext) -> Iterator[None]:
     """Make an expression lock what it reads. In a function or trigger, the calling statement decides that."""
-    before = ctx.locks_value_reads
-    ctx.locks_value_reads = before or not ctx.is_in_substatement
+    before = ctx.call_stack.locks_value_reads
+    ctx.call_stack.locks_value_reads = before or not ctx.is_in_substatement
     try:
         yield
     finally:
-        ctx.locks_value_reads = before
+        ctx.call_stack.locks_value_reads = before
 
 
 @contextmanager

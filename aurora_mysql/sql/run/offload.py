@@ -62,7 +62,7 @@ async def try_offload(
         [n for n, source in enumerate(select.sources) if source is warning_token],
         [table.id for table in select.tables],
         columns,
-        ctx.wire_format == "binary",
+        ctx.activity.wire_format == "binary",
         list(select.lower().assumed),
         ctx.settings.zone_name,
     )
@@ -71,6 +71,6 @@ async def try_offload(
     if stream is not None:
         # A query that was fast on the reader runs locally next time.
         tx.took_long = time.monotonic() - started_s >= LONG_QUERY_S
-        ctx.used_duckdb = True
+        ctx.usage.used_duckdb = True
         services.status["Aurora_offloaded_reads"] += 1
     return stream

@@ -134,7 +134,9 @@ async def start_run(
     stored_tables = sum([view is not None and view.stored.readable is not None for view in views])
     has_budget = 0 < stored_tables == len(views) and not has_terms
     if encoder is not None:
-        attempt.execution.encode_with(encoder, ctx.wire_format == "binary", has_budget and program.is_repeatable)
+        attempt.execution.encode_with(
+            encoder, ctx.activity.wire_format == "binary", has_budget and program.is_repeatable
+        )
     # Calls with effects take longer than finding their rows, and DuckDB would have to repeat them.
     if has_budget and not program.has_effects:
         attempt.execution.start_budget()

@@ -19,11 +19,11 @@ def start_stream(run: RowRun, general: ReadPlan, result: EncodedResult) -> None:
     ctx, first = run.ctx, result.rows
     assert isinstance(first, EncodedRows)
     # The executor resets these before the session reads the stream, but the later rows depend on them too.
-    environment = ctx.variables, ctx.settings, ctx.database, ctx.statement_time
+    environment = ctx.variables, ctx.settings, ctx.database, ctx.statement.start_time
 
     async def generate() -> AsyncIterator[Batch]:
-        outer = ctx.variables, ctx.settings, ctx.database, ctx.statement_time
-        ctx.variables, ctx.settings, ctx.database, ctx.statement_time = environment
+        outer = ctx.variables, ctx.settings, ctx.database, ctx.statement.start_time
+        ctx.variables, ctx.settings, ctx.database, ctx.statement.start_time = environment
         try:
             yield first
             async with aclosing(_read_rest(run, general, result, len(first))) as batches:
@@ -31,7 +31,7 @@ def start_stream(run: RowRun, general: ReadPlan, result: EncodedResult) -> None:
                     yield batch
             result.warnings = min(len(ctx.warnings), 65535)
         finally:
-            ctx.variables, ctx.settings, ctx.database, ctx.statement_time = outer
+            ctx.variables, ctx.settings, ctx.database, ctx.statement.start_time = outer
 
     async def release() -> None:
         run.close()

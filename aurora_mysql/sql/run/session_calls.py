@@ -21,7 +21,7 @@ async def run_session_calls(
     """Compute the arguments of each call, run its function, and leave the result where the query reads it."""
     for call in query.calls:
         row = () if call.arguments is None else await _compute_row(call.arguments, ctx, tx, params)
-        ctx.call_results[call.number] = await call.run(services.engine, ctx, list(row))
+        ctx.statement.call_results[call.number] = await call.run(services.engine, ctx, list(row))
 
 
 async def _compute_row(query: CompiledQuery, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Row:

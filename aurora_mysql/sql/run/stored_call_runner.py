@@ -36,13 +36,13 @@ class StoredCallRunner:
 
     def bind(self, params: Sequence[Value]) -> list[Value]:
         """Return the query's parameter values for one run."""
-        outer, self._ctx.stored_calls = self._ctx.stored_calls, self._results
+        outer, self._ctx.statement.stored_calls = self._ctx.statement.stored_calls, self._results
         if self._results is not None:
             self._results.begin_round()
         try:
             return bind_sources(self._select.sources, self._ctx, self._tx, params, later=True)
         finally:
-            self._ctx.stored_calls = outer
+            self._ctx.statement.stored_calls = outer
 
     async def run_until_resolved(self, params: Sequence[Value], run: Callable[[list[Value]], Awaitable[_R]]) -> _R:
         """Call `run` with the bound values until no call result is missing, and return its last result.

@@ -12,7 +12,7 @@ from aurora_mysql.sql.context.statistics.statement_recorder import StatementReco
 def describe(sql, python_reason=None):
     ctx = SessionContext(1, User("app"))
     running = StatementRecorder().begin(ctx, "Query", sql)
-    ctx.python_reason = python_reason
+    ctx.activity.python_reason = python_reason
     return describe_unfinished(ctx, running)
 
 

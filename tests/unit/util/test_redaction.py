@@ -124,9 +124,9 @@ def test_passwords_are_masked_in_statements(statement: str, shown: str) -> None:
 
 def test_long_statement_is_truncated_in_the_process_list() -> None:
     ctx = SessionContext(1, User("admin"))
-    ctx.info = "CREATE USER a IDENTIFIED BY 'SECRET'" + ", b IDENTIFIED BY 'SECRET'" * 5000
+    ctx.activity.info = "CREATE USER a IDENTIFIED BY 'SECRET'" + ", b IDENTIFIED BY 'SECRET'" * 5000
     assert "SECRET" not in ctx.shown_info
-    ctx.info = "x" * 100_000
+    ctx.activity.info = "x" * 100_000
     assert ctx.shown_info == "x" * 32_768 + "..."
 
 

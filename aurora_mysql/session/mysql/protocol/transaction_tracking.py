@@ -30,7 +30,7 @@ class TransactionTracker:
     def update(self, ctx: SessionContext, *, has_rows: bool) -> tuple[str | None, str | None]:
         """Account for the statement that is ending. Return the state and the characteristics, or None for each that
         has not changed."""
-        transaction, running = ctx.transaction, ctx.running
+        transaction, running = ctx.transaction, ctx.statement.running
         transaction_id = None if transaction is None else transaction.id
         if transaction_id != self._transaction_id:
             self._transaction_id, self._flags = transaction_id, set()

@@ -64,6 +64,13 @@ class ConnectionEvents:
         if self.consumer is not None:
             self.consumer(
                 ConnectionEvent(
-                    operation, time.time(), ctx.connection_id, ctx.login_user, ctx.login_host, ctx.database, 0, ctx.tls
+                    operation,
+                    time.time(),
+                    ctx.connection_id,
+                    ctx.client.login_user,
+                    ctx.client.login_host,
+                    ctx.database,
+                    0,
+                    ctx.client.tls,
                 )
             )

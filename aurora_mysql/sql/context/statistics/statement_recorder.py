@@ -40,7 +40,7 @@ _MAX_BATCHED_BYTES = 8192
 class StatementRecorder:
     """The source of an instance's statement records.
 
-    Python calls :meth:`begin` and :meth:`end` for a statement, and fills in `SessionContext.running` in between.
+    Python calls :meth:`begin` and :meth:`end` for a statement, and fills in `StatementState.running` in between.
     """
 
     def __init__(self) -> None:
@@ -91,21 +91,21 @@ class StatementRecorder:
 
     def begin(self, ctx: SessionContext, command: str, sql: str, params: Sequence[Value] = ()) -> RunningStatement:
         """Start measuring a statement that Python runs."""
-        ctx.lock_wait_s, ctx.used_duckdb, ctx.duckdb_reason = 0.0, False, None
+        ctx.usage.lock_wait_s, ctx.usage.used_duckdb, ctx.usage.duckdb_reason = 0.0, False, None
         settings = ctx.settings
-        running = ctx.running = RunningStatement(
+        running = ctx.statement.running = RunningStatement(
             command, sql, params, ctx.database, perf_counter(), settings.backslash_escapes, settings.ansi_quotes, set()
         )
         return running
 
     def end(self, ctx: SessionContext) -> None:
         """Produce the record of the session's running statement, if it has one."""
-        running, ctx.running, ctx.wait = ctx.running, None, Wait.CPU
+        running, ctx.statement.running, ctx.usage.wait = ctx.statement.running, None, Wait.CPU
         if running is None:
             return
         self._query_id += 1
         record = describe_running(ctx, running, self._query_id)
-        self.scan_count += ctx.used_duckdb and uses_tables(running.privileges)
+        self.scan_count += ctx.usage.used_duckdb and uses_tables(running.privileges)
         if record.python_reason is not None:
             self.python_counts[record.python_reason] += 1
         if record.duckdb_reason is not None:
@@ -149,13 +149,13 @@ def describe_running(ctx: SessionContext, running: RunningStatement, query_id: i
         shape = StatementShape(running.type, running.backslash_escapes, running.ansi_quotes, dialect=running.dialect)
     privileges = tuple(running.privileges)  # another thread may be adding to the set
     is_other_type, duckdb_reason = running.type and running.type not in NATIVE_TYPES, None
-    if ctx.used_duckdb:
+    if ctx.usage.used_duckdb:
         may_use_row_store = ctx.settings.aurora_memory_plans
-        duckdb_reason = choose_duckdb_reason(ctx.duckdb_reason, running.type, may_use_row_store=may_use_row_store)
+        duckdb_reason = choose_duckdb_reason(ctx.usage.duckdb_reason, running.type, may_use_row_store=may_use_row_store)
     return StatementRecord(
         ctx.connection_id,
-        ctx.login_user,
-        ctx.login_host,
+        ctx.client.login_user,
+        ctx.client.login_host,
         ctx.user,
         running.database,
         running.command,
@@ -164,16 +164,16 @@ def describe_running(ctx: SessionContext, running: RunningStatement, query_id: i
         shape,
         time() - latency_s,
         latency_s,
-        ctx.lock_wait_s,
+        ctx.usage.lock_wait_s,
         running.rows_sent,
         running.rows_affected,
         0,
         running.errno,
         running.warnings,
-        DUCKDB if ctx.used_duckdb else ROW_STORE if uses_tables(privileges) else "",
+        DUCKDB if ctx.usage.used_duckdb else ROW_STORE if uses_tables(privileges) else "",
         query_id,
         running.privileges,
-        PythonReason.STATEMENT_TYPE if is_other_type else ctx.python_reason,
+        PythonReason.STATEMENT_TYPE if is_other_type else ctx.activity.python_reason,
         duckdb_reason,
         running.scans_table,
     )
@@ -187,7 +187,7 @@ def keep_last_statement(ctx: SessionContext, record: StatementRecord) -> None:
 
 def identify_client(ctx: SessionContext) -> Client:
     """Return the first fields of a session's records. Only a command in Python can change them."""
-    return ctx.connection_id, ctx.login_user, ctx.login_host, ctx.user, ctx.database
+    return ctx.connection_id, ctx.client.login_user, ctx.client.login_host, ctx.user, ctx.database
 
 
 def _deliver(record: StatementRecord, consumers: tuple[Consumer, ...]) -> None:

@@ -87,11 +87,11 @@ class ProgramCache:
             self._catalog, self._version = engine.catalog, variables.version
             self._programs, self._recent = WeakValueDictionary(), set()
             self._is_audited = bool(variables.global_value("server_audit_logging"))
-        uses_tables, charsets = self._may_use_tables(ctx), _list_charsets(ctx)
+        uses_tables, charsets, stack = self._may_use_tables(ctx), _list_charsets(ctx), ctx.call_stack
         key = (
-            program, ctx.database, ctx.settings, ctx.user.user, ctx.user.host, ctx.roles, tuple(ctx.programs),
-            frozenset(ctx.busy_tables), frozenset(ctx.temporary.tables), uses_tables, engine.is_writer,
-            engine.irregular_values.version, charsets in self._formats and charsets, ctx.locks_value_reads,
+            program, ctx.database, ctx.settings, ctx.user.user, ctx.user.host, ctx.roles, tuple(stack.programs),
+            frozenset(stack.busy_tables), frozenset(ctx.temporary.tables), uses_tables, engine.is_writer,
+            engine.irregular_values.version, charsets in self._formats and charsets, stack.locks_value_reads,
         )  # fmt: skip
         if (compiled := self._programs.get(key)) is None:
             self._planning.memory.add(2 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions))
@@ -101,15 +101,17 @@ class ProgramCache:
 
     def _may_use_tables(self, ctx: SessionContext) -> bool:
         """Return False if Python must see each statement: to record it, or to apply rules that the core lacks."""
-        is_recorded = self._is_audited or (ctx.programs[0][0] == "EVENT" and ctx.running is None)
+        is_recorded = self._is_audited or (ctx.call_stack.programs[0][0] == "EVENT" and ctx.statement.running is None)
         has_next = ctx.next_isolation is not None or ctx.next_read_only is not None
         is_postgresql = ctx.postponed_keys is not None or ctx.draft is not None
         return ctx.has_plain_ids and not (is_recorded or has_next or is_postgresql or ctx.table_locks or ctx.xa)
 
     def describe_session(self, ctx: SessionContext) -> ProgramOptions:
-        read_locks = 2 if reads_lock(self._services, ctx) else int(ctx.locks_program_reads)
+        read_locks = 2 if reads_lock(self._services, ctx) else int(ctx.call_stack.locks_program_reads)
         clock_us = read_shared_clock_us(ctx)
-        return ProgramOptions(read_locks, ctx.found_rows_flag, checks_parents(ctx), clock_us, get_max_string_bytes(ctx))
+        return ProgramOptions(
+            read_locks, ctx.client.found_rows_flag, checks_parents(ctx), clock_us, get_max_string_bytes(ctx)
+        )
 
     async def compile_step(self, compiled: CompiledProgram, key: tuple[int, int], variables: Variables) -> None:
         ctx, step, catalog = variables.ctx, None, self._services.engine.catalog

@@ -151,7 +151,9 @@ class StepCompiler:
         ctx = self._ctx
         routine, arguments = resolve_call(statement, ctx, self._planning.catalog)
         # The limit of recursion differs between the sessions that share the step.
-        require(("PROCEDURE", routine.database, routine.name) not in ctx.programs, PythonReason.SESSION_STATE)
+        require(
+            ("PROCEDURE", routine.database, routine.name) not in ctx.call_stack.programs, PythonReason.SESSION_STATE
+        )
         program, parts, inputs, outputs = routine_program(routine), [], [], []
         for number, (parameter, argument) in enumerate(zip(program.parameters, arguments, strict=True)):
             if parameter.mode != "IN":

@@ -79,7 +79,7 @@ _system_string(
     "user",
     "session_user",
     "system_user",
-    reader=_session(lambda ctx: f"{ctx.login_user or ctx.user.user}@{ctx.login_host or 'localhost'}"),
+    reader=_session(lambda ctx: f"{ctx.client.login_user or ctx.user.user}@{ctx.client.login_host or 'localhost'}"),
 )
 _system_string("current_user", reader=_session(lambda ctx: f"{ctx.user.user}@{ctx.user.host}"))
 _system_string("version", reader=_variable("version"))
@@ -115,7 +115,7 @@ declare(
 
 def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
     """Apply ``LAST_INSERT_ID(value)``, and return its result."""
-    ctx.last_insert_id = ctx.id_from_function = (value or 0) % 2**64
+    ctx.last_insert_id = ctx.statement.id_from_function = (value or 0) % 2**64
     return None if value is None else ctx.last_insert_id
 
 

@@ -154,7 +154,7 @@ def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
         ctx.database = name.lower()
         return
     if not Visibility(catalog, ctx).can_use(name):
-        raise mysql_error(ER.DBACCESS_DENIED_ERROR, ctx.user.user, ctx.login_host or ctx.user.host, name)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, ctx.user.user, ctx.client.login_host or ctx.user.host, name)
     if name not in catalog.databases and name.lower() not in ("mysql", "sys"):
         raise mysql_error(ER.BAD_DB_ERROR, name)
     ctx.database = name

@@ -336,11 +336,11 @@ async def _fetch_values(
     query: Statement, services: InstanceServices, ctx: SessionContext, tx: Transaction | None
 ) -> list[Value]:
     assert services.run_inner is not None
-    wire_format, ctx.wire_format = ctx.wire_format, ""
+    wire_format, ctx.activity.wire_format = ctx.activity.wire_format, ""
     try:
         return await query_values(query, services.run_inner, ctx, tx if ctx.is_in_substatement else None)
     finally:
-        ctx.wire_format = wire_format
+        ctx.activity.wire_format = wire_format
 
 
 async def _query_for(text: str, ctx: SessionContext) -> Statement:

@@ -129,14 +129,14 @@ class DdlRun:
         """Commit a change. Since it read the definitions behind `delta`, the caller has held the locks on them."""
         self.refuse_read_only()
         ctx = self.ctx
-        delta = delta if ctx.amend_delta is None else ctx.amend_delta(delta)
+        delta = delta if ctx.ddl.amend_delta is None else ctx.ddl.amend_delta(delta)
         if ctx.draft is None:
             before = self.engine.catalog
             await self.engine.schema.commit(ctx, delta, statements, lock=lock, changes=changes)
             if ctx.table_locks:
                 follow_schema_change(self.engine, ctx, before, delta)
         else:
-            await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl_text, time=statement_time(ctx))
+            await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl.text, time=statement_time(ctx))
 
 
 Action = Callable[[DdlRun], Awaitable[Result]]

@@ -91,7 +91,7 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
         plan = through_duckdb(plan_select(tree, plan_ctx, for_write=locks))
         if tables:
             plan = MaterializingPlan(tables, plan)
-    for warning in () if ctx.programs else plan_ctx.hint_warnings:
+    for warning in () if ctx.call_stack.programs else plan_ctx.hint_warnings:
         ctx.warn("Warning", *warning)
     transaction = engine.begin(
         ctx, isolation=isolation if locks else "READ-COMMITTED", autocommit=ctx.transaction is None
@@ -185,7 +185,7 @@ async def _inserting(
     plan = InsertPlan(table, targets, plan_ctx, replace=spec.replace_rows, ignore=spec.ignore_rows)
     transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
     try:
-        ctx.id_from_function = 0
+        ctx.statement.id_from_function = 0
         inserter = RowInserter(plan.target, ctx, transaction, several=True)
         async for batch in read_batches(selected.rows):
             await inserter.insert_rows(batch)

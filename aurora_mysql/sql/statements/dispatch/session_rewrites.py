@@ -14,7 +14,7 @@ _NO_LIMIT = 2**62
 def apply_select_limit(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     """Apply sql_select_limit, which JDBC's setMaxRows sets, to a client's query that has no LIMIT."""
     limit = plan_ctx.settings.sql_select_limit
-    if limit >= _NO_LIMIT or plan_ctx.ctx.programs or plan_ctx.stores_values:
+    if limit >= _NO_LIMIT or plan_ctx.ctx.call_stack.programs or plan_ctx.stores_values:
         return
     while isinstance(tree, exp.Subquery) and tree.args.get("limit") is None and not tree.args.get("order"):
         tree = tree.this

@@ -212,7 +212,7 @@ class InsertPlan:
         if any(self.explicit_generated) and ctx.settings.strict:
             self.writer.refuse_generated(next(c for columns in self.explicit_generated for c in columns))
         await tx.use_table(self.table)
-        ctx.id_from_function = 0
+        ctx.statement.id_from_function = 0
         return RowInserter(self.target, ctx, tx, params, several=row_count != 1)
 
     def encode_strings(self, literals: Sequence[Value]) -> Sequence[Value]:

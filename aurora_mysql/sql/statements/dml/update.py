@@ -108,7 +108,7 @@ class UpdatePlan:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
         writers = _create_writers(self.targets, ctx, tx, params)
-        ctx.id_from_function, warning_count = 0, len(ctx.warnings)
+        ctx.statement.id_from_function, warning_count = 0, len(ctx.warnings)
         rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params, mode=self._mode)
         if needs_distinct := is_spooled_join(self.targets, rows):
             writers = _create_writers(plan_distinct(self.targets), ctx, tx, params)
@@ -176,8 +176,8 @@ def _keeps_keys(target: _Target) -> bool:
 
 
 def _build_result(ctx: SessionContext, matched: int, changed: int) -> Ok:
-    affected_rows, _, info = summarize_update(matched, changed, ctx.found_rows_flag, len(ctx.warnings))
-    return Ok(affected_rows, ctx.id_from_function, info)
+    affected_rows, _, info = summarize_update(matched, changed, ctx.client.found_rows_flag, len(ctx.warnings))
+    return Ok(affected_rows, ctx.statement.id_from_function, info)
 
 
 def _describe_assignment(one: _Assignment, stateful: StatefulWrite | None) -> Assignment:

@@ -89,9 +89,9 @@ def plan_show_replicas(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> Result:
         own_id = services.variables.global_value("server_id")
         rows = [
-            (*session.registered_replica, own_id, str(session.user_variables.get("slave_uuid", "")))
+            (*session.client.registered_replica, own_id, str(session.user_variables.get("slave_uuid", "")))
             for session in services.processes
-            if session.registered_replica is not None
+            if session.client.registered_replica is not None
         ]
         return ResultSet(columns, rows)
 

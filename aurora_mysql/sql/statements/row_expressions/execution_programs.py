@@ -78,7 +78,7 @@ class ExecutionPrograms:
         )
         inputs, run, warning_count = tuple(row[at] for at in positions), run._replace(params=()), len(run.ctx.warnings)
         # A stored function must not modify the table that is being written.
-        run.ctx.busy_tables.append((self._table.database, self._table.name))
+        run.ctx.call_stack.busy_tables.append((self._table.database, self._table.name))
         try:
             if has_effects:
                 return (await run_stateful(program, run, inputs)).rows[0][0]
@@ -87,7 +87,7 @@ class ExecutionPrograms:
             del run.ctx.warnings[warning_count:]
             raise
         finally:
-            run.ctx.busy_tables.pop()
+            run.ctx.call_stack.busy_tables.pop()
 
     def _choose(self, run: Run, *, has_zero_date: bool) -> _Program:
         variables = (_describe_variable(run.ctx.user_variables.get(name)) for name in self._variables)

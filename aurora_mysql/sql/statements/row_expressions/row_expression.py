@@ -205,11 +205,11 @@ class RowExpression:
         query.meta[IS_INSERT_VALUE] = True
         plan = plan_select(query, plan_ctx, for_write=node.find(exp.Table) is not None)
         # A stored function must not modify the table that is being written.
-        ctx.busy_tables.append((self._table.database, self._table.name))
+        ctx.call_stack.busy_tables.append((self._table.database, self._table.name))
         try:
             result = await plan.run(ctx, tx, ())
         finally:
-            ctx.busy_tables.pop()
+            ctx.call_stack.busy_tables.pop()
         assert isinstance(result, ResultSet) and isinstance(result.rows, list)
         value = result.rows[0][0]
         return int(value) if isinstance(value, bool) else value

@@ -107,7 +107,7 @@ class RowWriter:
         self._children: dict[int, AsyncIterator[Rows]] = {}
         self._id_step: int = ctx.variables.get("auto_increment_increment", 1)
         self._options = WriterOptions(
-            ctx.found_rows_flag,
+            ctx.client.found_rows_flag,
             foreign_keys.checks_parents(ctx),
             (statement_time(ctx) - _EPOCH) // _MICROSECOND,
             None if ctx.has_plain_ids else self._id_step,

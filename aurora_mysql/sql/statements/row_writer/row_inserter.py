@@ -80,7 +80,7 @@ class RowInserter(RowWriter):
         ctx, first_id = self.ctx, self.counts.first_id
         if first_id and not self.writer.hides_id:
             ctx.last_insert_id = first_id
-        return Ok(*self.native.summarize_insert(self._several, len(ctx.warnings), ctx.id_from_function))
+        return Ok(*self.native.summarize_insert(self._several, len(ctx.warnings), ctx.statement.id_from_function))
 
     async def _on_reserve_ids(self, writer: TableWriter, count: int) -> Rows:
         """Reserve values of the session's sequence, and return the first. Raises 1467."""

@@ -73,12 +73,17 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
 def _find_lock_rules(
     ast: exp.Expression, clause: LockClause | None, plan_ctx: PlanContext, *, for_write: bool
 ) -> LockRules | None:
-    if plan_ctx.stores_values and plan_ctx.ctx.locks_value_reads and plan_ctx.engine.is_writer and not for_write:
+    if (
+        plan_ctx.stores_values
+        and plan_ctx.ctx.call_stack.locks_value_reads
+        and plan_ctx.engine.is_writer
+        and not for_write
+    ):
         ast.meta[IS_INSERT_VALUE] = for_write = True  # InnoDB locks for SET, DO and IF as for an INSERT's values.
     # In the programs that a write runs, InnoDB locks for SET, IF and RETURN, but not for SELECT ... INTO or cursors.
     locks_all = (
         for_write
-        or (plan_ctx.stores_values and plan_ctx.ctx.locks_program_reads)
+        or (plan_ctx.stores_values and plan_ctx.ctx.call_stack.locks_program_reads)
         or reads_lock(plan_ctx.services, plan_ctx.ctx)
     )
     has_locks = (clause is not None or locks_all) and ast.find(exp.Table) is not None
@@ -149,7 +154,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     if (
         select.sleep_s
         and len(ast.expressions) == 1
-        and not (into or for_write or plan_ctx.ctx.programs or plan_ctx.stores_values)
+        and not (into or for_write or plan_ctx.ctx.call_stack.programs or plan_ctx.stores_values)
     ):
         plan.only_sleeps = not ast.args.get("from_") and call_name(ast.expressions[0].unalias()) == "sleep"
 

@@ -210,7 +210,7 @@ class SelectPlan:
                 select.sql,
                 bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
-                encode=make_batch_encoder(columns, is_binary=ctx.wire_format == "binary"),
+                encode=make_batch_encoder(columns, is_binary=ctx.activity.wire_format == "binary"),
                 batch_rows=choose_batch_rows(columns),
                 latest=newest or self.latest,
                 relations=await load_system_tables(select.relations, ctx, self.services, params),

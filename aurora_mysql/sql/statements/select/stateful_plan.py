@@ -121,12 +121,12 @@ async def _as_stream(rows: _Rows) -> AsyncIterator[_Rows]:
 @contextmanager
 def forbidding_writes(ctx: SessionContext, tables: Sequence[Table]) -> Iterator[None]:
     """Keep the stored functions that the block calls from writing `tables`."""
-    count = len(ctx.busy_tables)
-    ctx.busy_tables.extend((table.database, table.name) for table in tables)
+    count = len(ctx.call_stack.busy_tables)
+    ctx.call_stack.busy_tables.extend((table.database, table.name) for table in tables)
     try:
         yield
     finally:
-        del ctx.busy_tables[count:]
+        del ctx.call_stack.busy_tables[count:]
 
 
 class _Subquery:

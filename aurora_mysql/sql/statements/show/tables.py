@@ -91,7 +91,7 @@ def _list_tables(plan_ctx: PlanContext, database: str) -> list[tuple[str, str]]:
     visibility = Visibility(catalog, plan_ctx.ctx)
     if database == "information_schema":
         return [(n, "SYSTEM VIEW") for n in plan_ctx.services.system_tables.list_names(database)]
-    hidden = database in ("mysql", "sys") and plan_ctx.ctx.program_name in _DUMP_AND_CHECK_CLIENTS
+    hidden = database in ("mysql", "sys") and plan_ctx.ctx.client.program_name in _DUMP_AND_CHECK_CLIENTS
     names = [] if hidden else [(n, "BASE TABLE") for n in plan_ctx.services.system_tables.list_names(database)]
     names += [(t, "BASE TABLE") for d, t in catalog.tables if d == database]
     names += [(v, "VIEW") for d, v in catalog.views if d == database]
@@ -167,7 +167,7 @@ def resolve_table(
             ER.TABLEACCESS_DENIED_ERROR,
             denied,
             plan_ctx.ctx.user.user,
-            plan_ctx.ctx.login_host or plan_ctx.ctx.user.host,
+            plan_ctx.ctx.client.login_host or plan_ctx.ctx.user.host,
             name[1],
         )
     relation = plan_ctx.services.system_tables.find(database, name[1])
@@ -267,7 +267,7 @@ def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def is_mariadb_dump(ctx: SessionContext) -> bool:
     """Return True if the client is MariaDB's dump program, whose output may be loaded into MariaDB."""
-    return ctx.client_library == "libmariadb" and ctx.program_name in ("mysqldump", "mariadb-dump")
+    return ctx.client.client_library == "libmariadb" and ctx.client.program_name in ("mysqldump", "mariadb-dump")
 
 
 def _quote_for_session(ddl: str, ctx: SessionContext) -> str:

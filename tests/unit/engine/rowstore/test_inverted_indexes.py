@@ -54,9 +54,9 @@ def make_searches(rng):
 
 
 async def search_index(instance, sql):
-    instance.session.ctx.used_duckdb = False
+    instance.session.ctx.usage.used_duckdb = False
     rows = await instance.fetch(sql)
-    assert not instance.session.ctx.used_duckdb, sql
+    assert not instance.session.ctx.usage.used_duckdb, sql
     return rows
 
 

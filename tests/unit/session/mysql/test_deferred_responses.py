@@ -145,7 +145,7 @@ def test_response_waits_for_durability_and_blocks_the_next_command(tmp_path: Pat
         await until(lambda: session.volume.next > session.volume.vdl)
         assert client.answers() == [] and client.connection.busy
         session.services.processes.refresh()
-        assert (client.ctx.command, client.ctx.info) == ("Query", UPDATE)
+        assert (client.ctx.activity.command, client.ctx.activity.info) == ("Query", UPDATE)
         session.volume.make_durable()
         await until(lambda: session.volume.next > session.volume.vdl)
         first, *rows = client.answers()
@@ -160,7 +160,7 @@ def test_response_waits_for_durability_and_blocks_the_next_command(tmp_path: Pat
         assert client.answers()[0][:4] == b"\1\0\1\3", "the insert id"
         session.services.processes.refresh()
         session.services.statements.flush()
-        assert client.ctx.command == "Sleep" and client.ctx.info is None
+        assert client.ctx.activity.command == "Sleep" and client.ctx.activity.info is None
         assert status["Questions"] == questions + 5 and status["Com_update"] == updates + 2
 
     serve(tmp_path, work)

@@ -60,6 +60,8 @@ class RecordingSession:
     def __getattr__(self, name: str) -> Any:
         if name == "variables":
             return RecordingVariables(self._ctx.variables, self._asked)
+        if name == "call_stack":
+            return RecordingSession(self._ctx.call_stack, self._asked)
         self._asked.add(name)
         return getattr(self._ctx, name)
 

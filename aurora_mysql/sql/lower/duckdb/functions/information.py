@@ -59,7 +59,7 @@ def _write_row_call(udf: str, lowering: Lowering, number: int, arguments: Sequen
 
 
 def _token(ctx: SessionContext, _: Transaction | None) -> int:
-    return 0 if ctx.stored_calls is None else ctx.stored_calls.token
+    return 0 if ctx.statement.stored_calls is None else ctx.statement.stored_calls.token
 
 
 def _argument(e: TypedSql) -> str:

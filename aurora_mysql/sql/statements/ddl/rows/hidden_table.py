@@ -49,13 +49,13 @@ class HiddenTable:
             )
             delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table_id + 1)
             # A replica's position must wait for the statement's last commit.
-            attached, ctx.schema_changes = ctx.schema_changes, ()
+            attached, ctx.ddl.row_changes = ctx.ddl.row_changes, ()
             try:
                 await engine.schema.commit(
                     ctx, delta, create_table_statements(table, indexes_only_key=indexes_only_key)
                 )
             finally:
-                ctx.schema_changes = attached
+                ctx.ddl.row_changes = attached
         return table
 
     async def write(

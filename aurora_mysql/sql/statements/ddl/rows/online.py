@@ -13,7 +13,7 @@ from aurora_mysql.engine.change_log import ChangeLog
 from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.session import StageProgress
+from aurora_mysql.sql.context.session_parts import StageProgress
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.pacing import Pacer, Rounds
@@ -32,7 +32,7 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
         return
     ctx = run.ctx
     max_bytes = int(str(run.services.variables.global_value("innodb_online_alter_log_max_size")))
-    state, ctx.state, ctx.stage = ctx.state, work.stage, StageProgress(0, row_count)
+    state, ctx.activity.state, ctx.activity.stage = ctx.activity.state, work.stage, StageProgress(0, row_count)
     try:
         await work.begin(row_count)
         with run.engine.change_logs.follow(work.old, max_bytes) as log:
@@ -42,7 +42,7 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
             if work.is_online:
                 await _catch_up(run, turn, work, log)
     finally:
-        ctx.state, ctx.stage = state, None
+        ctx.activity.state, ctx.activity.stage = state, None
 
 
 async def _scan(run: DdlRun, work: Validation, log: ChangeLog, *, is_ordered: bool) -> None:
@@ -124,7 +124,7 @@ def _split(rows: Sequence[Row] | pa.Table, size: int) -> Iterator[Sequence[Row] 
 
 
 def _add_progress(run: DdlRun, completed: int, estimated: int) -> None:
-    if (stage := run.ctx.stage) is not None:
+    if (stage := run.ctx.activity.stage) is not None:
         stage.completed += completed
         stage.estimated = max(stage.estimated + estimated, stage.completed)
 

@@ -199,7 +199,7 @@ class LoadPlan:
         if load.local and not self.plan_ctx.services.variables.get("local_infile", ctx):
             raise mysql_error(ER.CLIENT_LOCAL_FILES_DISABLED)
         await tx.use_table(load.table)
-        ctx.id_from_function = 0
+        ctx.statement.id_from_function = 0
         loader = _Loader(self, ctx, tx)
         if load.local:
             return LocalInfile(load.filename, loader.consume)
@@ -230,7 +230,7 @@ class _Loader:
     def __init__(self, plan: LoadPlan, ctx: SessionContext, tx: Transaction) -> None:
         load = plan.load
         self.load, self.ctx, self.tx = load, ctx, tx
-        self.table, self.began = load.table, ctx.statement_time
+        self.table, self.began = load.table, ctx.statement.start_time
         self.strict = ctx.settings.strict and not load.ignore
         fields = load.fields
         self.width = len(fields)
@@ -268,7 +268,7 @@ class _Loader:
             MySQLError: for a bad line, in strict mode without IGNORE.
         """
         # Keep the statement's start time until the client has sent the whole file.
-        before, self.ctx.statement_time = self.ctx.statement_time, self.began
+        before, self.ctx.statement.start_time = self.ctx.statement.start_time, self.began
         try:
             return await self._consume(data)
         except duckdb.Error as error:
@@ -276,7 +276,7 @@ class _Loader:
                 raise
             raise map_duckdb_error(error) from None  # the executor has returned, so it can't translate the error
         finally:
-            self.ctx.statement_time = before
+            self.ctx.statement.start_time = before
 
     async def _consume(self, data: bytes | None) -> Ok | None:
         self.block += data or b""

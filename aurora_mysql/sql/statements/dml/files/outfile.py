@@ -45,7 +45,9 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
         MySQLError: 1064, 1083, 1115, and as SELECT.
     """
     # Only the tokens have the values of parameters and of a stored program's variables.
-    text = " ".join(statement.tokens) if statement.bound_positions or plan_ctx.ctx.programs else statement.text
+    text = (
+        " ".join(statement.tokens) if statement.bound_positions or plan_ctx.ctx.call_stack.programs else statement.text
+    )
     backslash = plan_ctx.settings.backslash_escapes
     cursor = TokenCursor.from_sql(text, backslash_escapes=backslash)
     while not (cursor.peek_word("INTO", "OUTFILE") or cursor.peek_word("INTO", "DUMPFILE")):

@@ -21,11 +21,11 @@ def process_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     for session in services.processes:
         if not sees_all and session.user.user != ctx.user.user:
             continue
-        seconds = max(int(now - session.command_started_s), 0)
+        seconds = max(int(now - session.activity.command_started_s), 0)
         rows.append(
-            (session.connection_id, session.login_user or session.user.user, session.login_host,
-             session.database or None, session.command, seconds, waiting.get(session.session_id, session.state),
-             session.shown_info)
+            (session.connection_id, session.client.login_user or session.user.user, session.client.login_host,
+             session.database or None, session.activity.command, seconds,
+             waiting.get(session.session_id, session.activity.state), session.shown_info)
         )  # fmt: skip
     return rows
 

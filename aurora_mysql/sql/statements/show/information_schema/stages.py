@@ -16,10 +16,10 @@ _INSTRUMENTS = {
 
 def _list_stages(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
-        (session.connection_id, 0, None, f"stage/sql/{session.state}", "", None, None, None,
+        (session.connection_id, 0, None, f"stage/sql/{session.activity.state}", "", None, None, None,
          stage.completed, stage.estimated, None, None)
         for session in services.processes
-        if (stage := session.stage) is not None
+        if (stage := session.activity.stage) is not None
     ]  # fmt: skip
 
 

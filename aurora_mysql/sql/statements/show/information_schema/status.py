@@ -75,7 +75,7 @@ def _session_status(services: InstanceServices) -> dict[str, int]:
     return {
         "Uptime": int(time.time() - services.cluster.started_s),
         "Threads_connected": len(processes),
-        "Threads_running": sum(1 for session in processes if session.command != "Sleep"),
+        "Threads_running": sum(1 for session in processes if session.activity.command != "Sleep"),
         "Open_files": len(os.listdir("/proc/self/fd")),
         "Connections": processes.total_connections,
         "Max_used_connections": processes.max_used_connections,

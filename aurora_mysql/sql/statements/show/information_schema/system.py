@@ -61,7 +61,7 @@ def _name_value_table(rows: Rows) -> SystemTable:
 def _threads(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (number, "thread/sql/one_connection", "FOREGROUND", number, user, host, database, command, seconds, state, info,
-         None, "InnoDB", "YES", "YES", "SSL/TLS" if ctx.tls else "TCP/IP", None, None)
+         None, "InnoDB", "YES", "YES", "SSL/TLS" if ctx.client.tls else "TCP/IP", None, None)
         for number, user, host, database, command, seconds, state, info in process_rows(ctx, services)
     ]  # fmt: skip
 

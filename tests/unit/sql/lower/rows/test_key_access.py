@@ -342,7 +342,7 @@ def test_locking_reads_return_and_lock_expected_rows(
                 tx = schema.engine.begin(ctx, isolation=level)
                 if round_ % 2:
                     await write_random_rows(tx, tables, random.Random(seed))
-                ctx.used_duckdb = False
+                ctx.usage.used_duckdb = False
                 with monkeypatch.context() as patch:
                     if not is_loaded:
                         bypass_row_store(patch)
@@ -355,7 +355,7 @@ def test_locking_reads_return_and_lock_expected_rows(
                 found.append((rows, held, gaps))
                 await tx.rollback()
             assert found[0] == found[1], sql
-            from_row_store += not ctx.used_duckdb
+            from_row_store += not ctx.usage.used_duckdb
         assert from_row_store
 
     with_session(tmp_path, main)

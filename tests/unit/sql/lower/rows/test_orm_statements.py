@@ -28,10 +28,10 @@ def check(monkeypatch: pytest.MonkeyPatch) -> Check:
         async def work(session: Session) -> None:
             await session.compare("BEGIN", *fast, *others, "ROLLBACK")
             for sql in fast:
-                session.ctx.used_duckdb = False
+                session.ctx.usage.used_duckdb = False
                 answer = await session.answer(sql)
                 assert isinstance(answer, int) or len(answer) == 3, (sql, answer)
-                assert not session.ctx.used_duckdb, sql
+                assert not session.ctx.usage.used_duckdb, sql
 
         in_session(TABLE, lambda is_on: monkeypatch.setattr(PlanContext, "uses_row_store", is_on), work)
 

@@ -263,7 +263,11 @@ def test_offline_mode_spares_an_administrator_inside_a_procedure(server, admin):
     query(admin, "DO GET_LOCK('turn', 0)")
     with server.connect(user="local") as local, ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(errno_of, local, "CALL wait_as_app()")
-        wait_for(lambda: server.call(lambda: server.services.processes.get(local.thread_id()).programs), 30, "the call")
+        wait_for(
+            lambda: server.call(lambda: server.services.processes.get(local.thread_id()).call_stack.programs),
+            30,
+            "the call",
+        )
         query(admin, "SET GLOBAL offline_mode = ON")
         query(admin, "DO RELEASE_LOCK('turn')")
         assert waiting.result(30) == errno_of(local, "DO 1") == 0

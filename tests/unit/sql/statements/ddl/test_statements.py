@@ -57,7 +57,7 @@ def test_show_create_table_suits_mysql_and_mariadb() -> None:
         check = "CONSTRAINT `t_chk_1` CHECK (json_valid(`j`))"
         plain = (await s.run("SHOW CREATE TABLE t"))[0][1]
         assert plain == shown % ("", f",\n  {check}")
-        s.ctx.client_library, s.ctx.program_name = "libmariadb", "mysqldump"
+        s.ctx.client.client_library, s.ctx.client.program_name = "libmariadb", "mysqldump"
         both = (await s.run("SHOW CREATE TABLE t"))[0][1]
         assert both == shown % (" /*M! CHECK (json_valid(`j`)) */", f"\n  /*!80016 , {check} */")
 

@@ -162,7 +162,7 @@ def run_random_script(path: Path, seed: int, count: int) -> tuple[list[Any], lis
     async def work(world: Harness) -> tuple[list[Any], list[Any], dict[str, int]]:
         rng = random.Random(seed)
         sessions = [world.session(number) for number in (1, 2, 3)]
-        sessions[2].found_rows_flag = True
+        sessions[2].client.found_rows_flag = True
         said: list[Any] = []
         for _ in range(count):
             ctx, sql = rng.choice(sessions), random_statement(rng)
@@ -360,7 +360,7 @@ def test_unchanged_rows_of_an_upsert_are_duplicates_only_with_found_rows(tmp_pat
         )
         await world.run(ctx, upsert.format(2))
         assert "Duplicates: 1" in (await world.run(ctx, upsert.format(3)))[2]
-        ctx.found_rows_flag = True
+        ctx.client.found_rows_flag = True
         assert "Duplicates: 2" in (await world.run(ctx, upsert.format(4)))[2]
 
     with_harness(tmp_path, work)

@@ -97,7 +97,7 @@ def test_interrupted_statement_leaks_nothing(tmp_path: Path, ending: str) -> Non
         for sql in STATEMENTS if ending != "cancelled" else STATEMENTS[:2]:
             for turns in (4**power for power in range(7)):
                 ctx = place.context(f"{sql} {turns}")
-                ctx.multi_statements = True
+                ctx.client.multi_statements = True
                 task = asyncio.create_task(_consume(place.executor.execute(ctx, sql)))
                 for _ in range(turns):
                     await asyncio.sleep(0)
@@ -119,7 +119,7 @@ def test_unread_result_leaks_nothing(tmp_path: Path, batches: int) -> None:
         for packed in ("", "text", "binary"):
             for sql in STATEMENTS[:1] + STATEMENTS[5:6]:
                 ctx = place.context(f"{packed} {sql}")
-                ctx.wire_format = packed  # type: ignore[assignment]
+                ctx.activity.wire_format = packed  # type: ignore[assignment]
                 with contextlib.suppress(ConnectionError):
                     await _consume(place.executor.execute(ctx, sql), batches)
                 await check()  # the session is still open

@@ -254,7 +254,7 @@ def test_plan_with_many_rows_returns_encoded_rows(tmp_path: Path) -> None:
         ast = parse("SELECT id, a, c FROM t WHERE c > 1.4 ORDER BY id")
         plan = through_duckdb(plan_select(ast, q.context("")))
         assert isinstance(plan, SelectPlan)
-        q.ctx.wire_format = "text"
+        q.ctx.activity.wire_format = "text"
         found = []
         for _ in range(2):
             plan.last_rows = ENCODING_THRESHOLD_ROWS
