@@ -8,6 +8,7 @@ from operator import itemgetter
 
 from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, physical_key
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.core._native import Collation, Projection
 from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.redo.record import KeyValues, Row
@@ -75,7 +76,7 @@ def make_picker(positions: Sequence[int]) -> Callable[[Row], KeyValues]:
     return itemgetter(*positions)
 
 
-def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[object]], Key]:
+def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[StorageValue]], Key]:
     """Return a function that normalizes stored values of `columns`."""
     folds: list[str | None] = []
     for name in columns:
@@ -88,13 +89,13 @@ def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[
     if len(folds) == 1:
         only = folds[0]
 
-        def normalise_one(values: Sequence[object]) -> Key:
+        def normalise_one(values: Sequence[StorageValue]) -> Key:
             value = values[0]
             return (physical_key(value, only),)
 
         return normalise_one
 
-    def normalise(values: Sequence[object]) -> Key:
+    def normalise(values: Sequence[StorageValue]) -> Key:
         return tuple(v if fold is None else physical_key(v, fold) for v, fold in zip(values, folds, strict=True))
 
     return normalise
@@ -107,7 +108,7 @@ def project_normalized(
 
     Its input is whole rows, or else only the values of those columns.
     """
-    parts: list[tuple[int, Collation | None, Callable[[object], object] | None]] = []
+    parts: list[tuple[int, Collation | None, Callable[[StorageValue], StorageValue] | None]] = []
     for number, position in enumerate(positions):
         column, source = table.columns[position], position if is_whole_row else number
         collation, length = key_collation(table, column), prefixes[number] if prefixes else None
@@ -121,7 +122,9 @@ def project_normalized(
     return Projection(parts)
 
 
-def _normalize_prefix(length: int, normalize: Callable[[object], object] | None, value: object) -> object:
+def _normalize_prefix(
+    length: int, normalize: Callable[[StorageValue], StorageValue] | None, value: StorageValue
+) -> StorageValue:
     value = value[:length] if isinstance(value, str | bytes) else value
     return value if normalize is None else normalize(value)
 

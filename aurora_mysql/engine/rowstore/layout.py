@@ -180,7 +180,7 @@ class StoreLayout:
         return len(self.table.columns) + list(self._derived).index((position, length))
 
     @property
-    def schema(self) -> tuple[list[str], int, list[tuple[int, Collation] | None], list[Parts], list[Any]]:
+    def schema(self) -> tuple[Sequence[str], int, list[tuple[int, Collation] | None], list[Parts], list[Any]]:
         """The values' kinds, the number of columns, how to compute derived values, the indexes and their splitters."""
         columns = self.table.columns
         derived = [

@@ -18,7 +18,7 @@ from aurora_mysql.core._native import EventWriter, RowEncoder, RowTransactions
 from aurora_mysql.engine.keys import project_normalized
 from aurora_mysql.errors import CorruptRecordError
 from aurora_mysql.redo.codec import CommitAssembler
-from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.redo.record import Commit, Row, RowDiff, TableChange
 from aurora_mysql.redo.spilled_changes import is_spilled, load_change
 from aurora_mysql.replication.source.large_transaction import LargeTransaction
 from aurora_mysql.replication.source.layout import Annotation, unpack_state_row
@@ -126,7 +126,9 @@ def _build_encoder(table: Table, full_metadata: bool) -> RowEncoder:
     return build_row_encoder(table, _ROWS_FLAGS, unique, full_metadata=full_metadata)
 
 
-def _list_parts(change: TableChange) -> tuple[object, object, object, bytes | None]:
+def _list_parts(
+    change: TableChange,
+) -> tuple[Sequence[Row], Sequence[RowDiff | None] | None, Sequence[Row | None], bytes | None]:
     if change.before is None:
         raise CorruptRecordError(f"a change of table {change.table_id} lacks the rows that it replaced")
     return change.upserts, change.before.upserts, change.before.deletes, change.transactions

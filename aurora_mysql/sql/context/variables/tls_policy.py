@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from aurora_mysql.catalog.model import VariableValue
+if TYPE_CHECKING:
+    from aurora_mysql.catalog.model import VariableValue
 
 TLS_1_2, TLS_1_3 = "TLSv1.2", "TLSv1.3"
 #: By variable, the names that the server can offer.

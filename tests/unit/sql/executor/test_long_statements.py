@@ -186,7 +186,7 @@ def test_long_views_and_literals_are_processed_off_the_event_loop(monkeypatch: p
         return call
 
     monkeypatch.setattr(parser, "split", watched(parser.split))
-    monkeypatch.setattr(keys, "_compute_unicode_key", watched(keys._compute_unicode_key))
+    monkeypatch.setitem(keys._KEY_FUNCTIONS, "utf8mb4_0900_ai_ci", watched(keys._KEY_FUNCTIONS["utf8mb4_0900_ai_ci"]))
 
     async def work(session: Session) -> None:
         for sql, answer in (
