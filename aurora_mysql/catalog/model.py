@@ -146,7 +146,7 @@ class Index:
         """The index type that information_schema reports."""
         return "BTREE" if self.kind in (MULTI_VALUED, UNIQUE_MULTI_VALUED) else self.kind
 
-    def truncate_to_prefixes(self, values: Sequence[object]) -> Sequence[object]:
+    def truncate_to_prefixes(self, values: Sequence[Any]) -> Sequence[Any]:
         """Truncate the values of the index's columns to their prefix lengths."""
         if all(part.length is None for part in self.parts):
             return values

@@ -144,7 +144,7 @@ class Rows(Sequence[_Row]):
 class Projection:
     """Selects values by position. A part's function normalizes them, unless the part's collation can."""
 
-    def __init__(self, parts: Sequence[tuple[int, Collation | None, Callable[[object], object] | None]]) -> None: ...
+    def __init__(self, parts: Sequence[tuple[int, Collation | None, Callable[[Any], object] | None]]) -> None: ...
     def select(self, rows: Iterable[_Row]) -> Rows: ...
     def extend(self, rows: Iterable[_Row]) -> Rows:
         """Append the selected values to each row."""
@@ -218,7 +218,7 @@ class RowEncoder:
     def encode_images(self, rows: Iterable[_Row]) -> bytes: ...
 
 #: The upserts, their old values, the deleted rows and the transaction numbers of a change.
-_ChangeParts: TypeAlias = tuple[Iterable[_Row], Iterable[_Row | None] | None, Iterable[_Row], bytes | None]
+_ChangeParts: TypeAlias = tuple[Iterable[_Row], Iterable[_Row | None] | None, Iterable[_Row | None], bytes | None]
 
 @final
 class RowTransactions:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.engine.keys import HASHED_TYPES, Key, make_normalizer
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.layout import Positions
@@ -45,7 +46,7 @@ class IndexColumns:
     """Holds the leading columns of an index, and the function that normalizes their values."""
 
     positions: Positions
-    normal: Callable[[Sequence[object]], Key]
+    normal: Callable[[Sequence[StorageValue]], Key]
 
     @classmethod
     def of(cls, table: Table, columns: Sequence[str]) -> IndexColumns | None:
