@@ -7,6 +7,7 @@ import errno
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.core import _native
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.changes import build_change
@@ -55,7 +56,9 @@ class OwnRows:
     def delete(self, row: Row) -> None:
         self.native.write((self.keys.row_key(row), row, row, True))
 
-    def having(self, positions: Sequence[int], normalize: Callable[[Sequence[object]], Key], values: Key) -> list[Row]:
+    def having(
+        self, positions: Sequence[int], normalize: Callable[[Sequence[StorageValue]], Key], values: Key
+    ) -> list[Row]:
         """Return the rows whose values at `positions` are `values` after `normalize`."""
         return self._search(f"values {positions}", lambda row: normalize([row[at] for at in positions]), values)
 

@@ -13,6 +13,7 @@ import pyarrow as pa
 from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version_2
 from aurora_mysql.catalog.duckdb_schema import key_collations, match_condition, quote
 from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.columnstore.snapshot import (
@@ -273,7 +274,11 @@ async def query_encoded(
 
 
 async def find_by_columns(
-    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[object], collations: Sequence[str | None]
+    tx: Transaction,
+    table: Table,
+    columns: Sequence[str],
+    values: Sequence[StorageValue],
+    collations: Sequence[str | None],
 ) -> list[Row]:
     """Return the result of :func:`spool_by_columns` as one list."""
     found = await spool_by_columns(tx, table, columns, values, collations)
@@ -281,7 +286,11 @@ async def find_by_columns(
 
 
 async def spool_by_columns(
-    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[object], collations: Sequence[str | None]
+    tx: Transaction,
+    table: Table,
+    columns: Sequence[str],
+    values: Sequence[StorageValue],
+    collations: Sequence[str | None],
 ) -> WriteInput:
     """Return the newest committed and own rows whose `columns` may equal `values`, for a foreign key.
 
@@ -325,7 +334,7 @@ async def spool_by_columns(
 
 
 async def _search_row_store(
-    tx: Transaction, table: Table, columns: IndexColumns, values: Sequence[object]
+    tx: Transaction, table: Table, columns: IndexColumns, values: Sequence[StorageValue]
 ) -> list[Row] | None:
     """Return the newest committed and own rows with some values, unless they are many. Raises NotLoadedError."""
     view, wanted = await open_table(tx, table, latest=True), columns.normal(values)
