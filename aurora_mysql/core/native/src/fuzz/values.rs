@@ -16,7 +16,8 @@ use crate::values::temporal::{format_datetime, parse_time, to_microseconds};
 use crate::values::zone::Zone;
 
 fn parse_functions<const N: usize>(theme: &str, names: [Json; N]) -> [Function; N] {
-    names.map(|name| serde_json::from_value(json!({ theme: name })).unwrap())
+    // Unlike `from_value`, this reads named operands from an array, as the core does for a program.
+    names.map(|name| serde_json::from_str(&json!({ theme: name }).to_string()).unwrap())
 }
 
 /// Calls a function, and returns the bytes of its result.
