@@ -150,7 +150,9 @@ def _find_statement(innermost: FrameType | None) -> StatementText | None:
     """Return the start of the running statement, or None if no client command is running."""
     for frame in _walk_stack(innermost):
         if frame.f_code in _COMMAND_CODE:
-            connection = frame.f_locals.get("connection") or frame.f_locals["self"]
+            # Only the arguments are sure to be set, because the sample may catch a method before its first line.
+            owner = frame.f_locals["self"]
+            connection = owner._connection if isinstance(owner, CommandRunner) else owner
             handler = connection.handler
             text = None if handler is None else handler.client.ctx.activity.info
             command = frame.f_locals.get("payload", b"")

@@ -69,7 +69,7 @@ class CommandRunner:
             connection.loop.call_soon(connection.process)
 
     async def _run(self, work: Awaitable[None]) -> None:
-        connection = self._connection  # cluster/process/stall_detector.py reads this variable
+        connection = self._connection
         try:
             await work
         except MySQLError as exc:

@@ -31,7 +31,7 @@ def run_command(info: str | None, payload: bytes, dispatch: Any) -> None:
     connection = Connection.__new__(Connection)
     connection.busy, connection.forwarder = True, None
     connection.server = SimpleNamespace(awake_until_s=float("inf"), is_transferring=False)
-    client = SimpleNamespace(ctx=SimpleNamespace(info=info, variables={}))
+    client = SimpleNamespace(ctx=SimpleNamespace(activity=SimpleNamespace(info=info), variables={}))
     connection.handler = SimpleNamespace(dispatch=dispatch, client=client)
     connection.handler.native = SimpleNamespace(try_command=lambda _: False)
     connection._handle_command(payload)
@@ -161,7 +161,16 @@ def test_statement_of_a_running_task_is_found() -> None:
     async def work() -> None:
         found.append(_find_statement(sys._getframe()))
 
-    client = SimpleNamespace(ctx=SimpleNamespace(info="SELECT 2"))
+    client = SimpleNamespace(ctx=SimpleNamespace(activity=SimpleNamespace(info="SELECT 2")))
     connection = Mock(handler=SimpleNamespace(client=client))
     CommandRunner(connection).start_eagerly(work())
     assert found == ["SELECT 2"] and not connection.busy
+
+
+def test_statement_is_found_before_the_first_line_of_its_task() -> None:
+    client = SimpleNamespace(ctx=SimpleNamespace(activity=SimpleNamespace(info="SELECT 3")))
+    unstarted = CommandRunner(Mock(handler=SimpleNamespace(client=client)))._run(Mock())
+    try:
+        assert _find_statement(unstarted.cr_frame) == "SELECT 3"
+    finally:
+        unstarted.close()
