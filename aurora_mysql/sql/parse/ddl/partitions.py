@@ -106,7 +106,8 @@ def _parse_definitions(cur: TokenCursor, sub_count: int = 0) -> tuple[tuple[Part
         named = len(partition.subpartitions)
         if named != len(partitions[0].subpartitions) or (named and sub_count and named != sub_count):
             # MySQL's parser reports the text of 1485 as a syntax error.
-            raise MySQLError(ER.PARSE_ERROR, "42000", f"{mysql_error(1485).message} in partition '{partition.name}'")
+            reason = mysql_error(ER.PARTITION_WRONG_NO_SUBPART_ERROR).message
+            raise MySQLError(ER.PARSE_ERROR, "42000", f"{reason} in partition '{partition.name}'")
         kinds.add(kind)
     cur.expect_op(")")
     if len(kinds) > 1:

@@ -95,10 +95,11 @@ def _lower_json_value_with_clauses(call: SqlCall) -> str:
         if on_error is None:
             fails = f"{_extract_sql(document, path)} IS NOT NULL"  # This raises the error of an invalid document.
         has_several = f"{member} IS NULL AND {fails}"
-        several = f" WHEN {has_several} THEN {action(on_error, mysql_error(3967, 'json_value'))}"
+        ambiguous = mysql_error(ER.MULTIPLE_JSON_VALUES, "json_value")
+        several = f" WHEN {has_several} THEN {action(on_error, ambiguous)}"
     return (
         f"CASE WHEN {document.sql} IS NULL THEN NULL{several}"
-        f" WHEN {member} IS NULL THEN {action(on_empty, mysql_error(3966, 'json_value'))}"
+        f" WHEN {member} IS NULL THEN {action(on_empty, mysql_error(ER.MISSING_JSON_VALUE, 'json_value'))}"
         f" WHEN {is_invalid} THEN {action(on_error, out_of_range)} ELSE {result} END"
     )
 
