@@ -46,10 +46,8 @@ async def escalate_locks(tx: Transaction, *tables: Table) -> None:
                 await locks.acquire(waiter, resource, mode, _ESCALATION_WAIT_S)
                 locks.try_acquire(tx.owner, resource, mode)
             except MySQLError as error:
-                if error.errno not in (
-                    ER.LOCK_WAIT_TIMEOUT,
-                    ER.LOCK_DEADLOCK,
-                ):  # After these, the transaction goes on with row locks.
+                # After these, the transaction continues with row locks.
+                if error.errno not in (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK):
                     raise
             finally:
                 locks.release_all(waiter)

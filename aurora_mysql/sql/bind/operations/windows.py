@@ -146,9 +146,8 @@ def _check_frame(frame: exp.Expression, ordered: list[BoundExpr], label: str) ->
         elif ordered[0].type.numeric and is_interval:
             raise mysql_error(ER.WINDOW_RANGE_FRAME_NUMERIC_TYPE, label)
         elif ordered[0].type.kind in ("datetime", "time") and not is_interval:
-            raise mysql_error(
-                ER.WINDOW_RANGE_FRAME_TEMPORAL_TYPE, label
-            )  # A DATE accepts a number of days, as an extension.
+            # A DATE accepts a number of days, as an extension.
+            raise mysql_error(ER.WINDOW_RANGE_FRAME_TEMPORAL_TYPE, label)
 
 
 def _bind_edge(binder: Binder, frame: exp.Expression, which: str, scope: Scope, label: str) -> FrameEdge:

@@ -29,9 +29,8 @@ _DAY_US = 86_400_000_000
 def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
     name, block = node.operation, lowering.names.blocks[node.block]
     if not lowering.names.is_innermost(node.block):
-        raise mysql_error(
-            ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name
-        )  # DuckDB would compute the window over the rows of the subquery.
+        # DuckDB would compute the window over the rows of the subquery.
+        raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name)
     identity, builder = block.list_row_identity(), lowering.builder
     with builder.numbering_rows(block.row_number if block.group is None else identity):
         items = list(map(lowering.lower, node.args[: node.width]))

@@ -417,9 +417,8 @@ def finish_table(table: Table) -> Table:
         seen.add(column.name.lower())
     for column in collation_key_columns(table):
         if f"{COLLATION_KEY_PREFIX}{column.name}".lower() in seen:
-            raise mysql_error(
-                ER.WRONG_COLUMN_NAME, f"{COLLATION_KEY_PREFIX}{column.name}"
-            )  # reserved for the collation key
+            # This name is reserved for the collation key.
+            raise mysql_error(ER.WRONG_COLUMN_NAME, f"{COLLATION_KEY_PREFIX}{column.name}")
     names: set[str] = set()
     for index in table.indexes:
         if index.name.lower() in names:
