@@ -6,7 +6,7 @@ import asyncio
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.lock_names import name_table_lock
-from aurora_mysql.core.types import LockMode
+from aurora_mysql.core.types import WRITE_MODES, LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import count_locks
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -36,9 +36,9 @@ async def escalate_locks(tx: Transaction, *tables: Table) -> None:
         tx.locks_at_escalation = count
     locks = tx.engine.locks
     for resource in [name_table_lock(table.id) for table in tables]:
-        if (held := locks.get_mode(tx.owner, resource)) not in ("IS", "IX"):
+        if (held := locks.get_mode(tx.owner, resource)) in (None, "S", "X"):
             continue
-        mode: LockMode = "X" if held == "IX" else "S"
+        mode: LockMode = "X" if held in WRITE_MODES else "S"
         if not locks.try_acquire(tx.owner, resource, mode) and may_wait:
             # An owner without rows or locks loses any deadlock, so this optional wait rolls no transaction back.
             waiter = locks.create_owner(tx.owner.session)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from aurora_mysql.core.types import WRITE_MODES
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import TableView
@@ -80,7 +81,7 @@ async def read_with_locks(
 
 def _may_escalate(plan: LockPlan, tx: Transaction) -> bool:
     """Return whether a write of many rows may lock the whole table instead, because it commits immediately."""
-    is_write = len(plan.locks) == 1 and all(lock.mode != "S" for lock in plan.locks.values())
+    is_write = len(plan.locks) == 1 and all(lock.mode in WRITE_MODES for lock in plan.locks.values())
     return is_write and tx.autocommit and isinstance(plan.query, Select) and plan.query.limit is None
 
 
