@@ -21,10 +21,10 @@ _ROOT = Path(__file__).resolve().parents[2]
 _MARK = "<!-- scripts/generate-settings writes the rest of this page from aurora_mysql/cluster/state/config.py. -->\n"
 
 _SAMPLE_HEAD = """\
-## This file configures an aurora-mysql cluster. No setting is required, and changes take effect after a restart.
+## This file configures an aurora-mysql cluster. No setting is required. Unless noted, a change needs a restart.
 ## Each setting is shown with its default, except the two memory sizes whose defaults depend on the machine. To change a
 ## setting, remove the "#" before it. Options of `aurora-mysql start` override this file.
-## Sizes and durations are bytes and seconds, or they have a unit and are in quotes: "1G", "10m".
+## Sizes and durations are bytes and seconds, or they have a unit and are in quotes: "1G" (1024 MiB), "10m".
 """
 _SAMPLE_TABLES = """\
 ## To choose addresses or promotion tiers, add one table per instance. The id, host and port below are examples.
@@ -79,6 +79,8 @@ def _format_sample(descriptions: dict[str, str]) -> Iterator[str]:
             comment = _format_comment(descriptions[setting.name])
             if limits := _format_range(setting):
                 comment += _format_comment(f"The range is {limits}.")
+            if setting.options.get("depends_on_memory"):
+                comment += _format_comment("The value below is only an example.")
             yield f"{comment}# {setting.key} = {_format_toml(setting)}\n"
         if section is INSTANCES:
             yield _SAMPLE_TABLES
@@ -103,13 +105,14 @@ def _format_range(setting: Setting) -> str:
 
 
 def _format_amount(setting: Setting, amount: float) -> str:
-    return setting.format_amount(amount) if unit_of(setting.name) else str(amount)
+    """Return an amount in a form that the file accepts. A plain number of bytes has no unit there."""
+    return setting.format_amount(amount).removesuffix(" bytes") if unit_of(setting.name) else str(amount)
 
 
 def _format_default(setting: Setting) -> str:
     if setting.options.get("depends_on_memory"):
         return "Depends on the machine"
-    return setting.format_amount(setting.default) if unit_of(setting.name) else f"`{_format_toml(setting)}`"
+    return _format_amount(setting, setting.default) if unit_of(setting.name) else f"`{_format_toml(setting)}`"
 
 
 def _format_reference(descriptions: dict[str, str]) -> Iterator[str]:
@@ -117,7 +120,8 @@ def _format_reference(descriptions: dict[str, str]) -> Iterator[str]:
     yield _format_paragraph(
         "At each start, a cluster of the API takes these settings from the manager's configuration:"
         f" {_list_settings(lambda setting: setting.heirs is Heirs.ALL)}."
-        f" An open cluster also takes {_list_settings(lambda setting: setting.heirs is Heirs.OPEN)}."
+        " A cluster that other machines may reach also takes"
+        f" {_list_settings(lambda setting: setting.heirs is Heirs.OPEN)}."
     )
     yield _format_paragraph(
         "A cluster that is restored from a bucket gets the settings that were set in the original, apart from these:"

@@ -124,7 +124,8 @@ class ClusterConfig:
     admin_user: str = ADMIN.add("admin", key="user")
     """The administrator's user name."""
     admin_password: str = ADMIN.add("", key="password", is_secret=True)
-    """The initial password. If it is empty, one is generated. `AURORA_MYSQL_ADMIN_PASSWORD` overrides it."""
+    """The initial password. If it is empty, one is generated. `AURORA_MYSQL_ADMIN_PASSWORD` overrides it. Keep a file
+    that has a password out of version control."""
     admin_password_file: str = ADMIN.add("", key="password_file", is_restored=False)
     """A file that contains the initial password."""
     admin_password_env: str = ADMIN.add("", key="password_env", is_restored=False)
@@ -272,15 +273,15 @@ class ClusterConfig:
     """The timeout for an event loop that is blocked by a computation."""
     # The requests that wait for this time out after 90 s or more.
     warm_timeout_s: float = FAILOVER.add(30.0, between=(0, 60))
-    """The longest wait for the row store of a planned failover's target or of a new reader. Unless it is 0, a reader
-    waits for large tables for as long as another instance has them."""
+    """How long a planned failover or a new reader waits for the row store to load. A reader waits longer for large
+    tables that another instance has. 0 disables both waits."""
     writer_wait_s: float = FAILOVER.add(4.0, between=(0.1, 30))
     """How long a starting instance waits for a writer before it reads the copies."""
     drain_timeout_s: float = FAILOVER.add(5.0, between=(0, _HOUR))
     """The time that open transactions get to finish during a shutdown or a planned failover."""
     machine_timeout_s: float = FAILOVER.add(0.0)
     """Another machine counts as failed after it has been silent for this long. Give 1 to 60 seconds, or 0 for twice
-    `hang_timeout_s`. Raise it on overloaded hosts, at the cost of slower failovers."""
+    `hang_timeout_s` within those limits. Raise it on overloaded hosts, at the cost of slower failovers."""
 
     target_cpu_percent: float = AUTO_SCALING.add(0.0, between=(0, 100))
     """The target for the readers' average CPU utilization. 0 disables this target."""
