@@ -105,7 +105,7 @@ class Drill:
 
     def shared_epochs(self) -> list[int]:
         """Return the epochs that had more than one writer."""
-        epochs = Counter(re.findall(r"\.instance: writer of epoch (\d+)", self._fleet.logs()))
+        epochs = Counter(re.findall(r": writer of epoch (\d+) from LSN", self._fleet.logs()))
         assert epochs, "no log names a writer"
         return [int(epoch) for epoch, count in epochs.items() if count > 1]
 
