@@ -152,7 +152,7 @@ def _find_statement(innermost: FrameType | None) -> StatementText | None:
         if frame.f_code in _COMMAND_CODE:
             # Only the arguments are sure to be set, because the sample may catch a method before its first line.
             owner = frame.f_locals["self"]
-            connection = owner._connection if isinstance(owner, CommandRunner) else owner
+            connection = getattr(owner, "_connection", owner)  # A CommandRunner has a connection.
             handler = connection.handler
             text = None if handler is None else handler.client.ctx.activity.info
             command = frame.f_locals.get("payload", b"")
