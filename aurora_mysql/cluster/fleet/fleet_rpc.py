@@ -19,7 +19,7 @@ TermFields = tuple[int, str]
 
 
 class JoinRequest(TypedDict):
-    """What a new machine sends. It is not authenticated yet, so any key may be missing or have another type.
+    """A new machine sends this before it is authenticated, so any key may be missing or have another type.
 
     Attributes:
         secret: the secret of its join token.
@@ -40,7 +40,7 @@ class JoinRequest(TypedDict):
 
 
 class JoinResponse(TypedDict):
-    """What a new machine gets. `medium` is a `ChunkBackend` as JSON, and `files` has contents by relative path."""
+    """A new machine gets this. `medium` is a `ChunkBackend` as JSON, and `files` has contents by relative path."""
 
     name: str
     certificate: str

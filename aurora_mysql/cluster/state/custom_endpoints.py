@@ -13,7 +13,7 @@ class CustomEndpoint(TypedDict):
 
     host: str
     port: int
-    #: The writer is no member of an endpoint of the type "READER".
+    #: The writer is never a member of an endpoint of the type "READER".
     type: str
     static: list[str]
     excluded: list[str]

@@ -82,7 +82,7 @@ async def call_duckdb(
             if isinstance(error, duckdb.CatalogException | duckdb.BinderException) and _LATER.search(str(error)):
                 raise mysql_error(ER.TABLE_DEF_CHANGED) from None
         elif isinstance(error, duckdb.CatalogException) and not engine.is_writer:
-            # No metadata lock holds up a schema change on a reader.
+            # On a reader, a schema change waits for no metadata lock.
             await engine.ingested_schema.wait_for_catalog(engine.visible_lsn)
             if not engine.catalog.tables_by_id.keys() >= set(tx.handle.list_tables()):
                 raise StalePlanError("a table was dropped or altered") from None

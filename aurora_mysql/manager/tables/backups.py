@@ -26,7 +26,7 @@ class InheritedGuards(TypedDict):
 
 
 class Inherited(TypedDict):
-    """What a restored cluster gets from its source. `operations` are those that the data may lack."""
+    """A restored cluster gets this from its source. `operations` are those that the data may lack."""
 
     parameters: InheritedParameters
     operations: list[Operation]

@@ -187,7 +187,7 @@ class Backtrack(TypedDict):
 
 
 class Machines(TypedDict, total=False):
-    """What the machines of a cluster that spans several need to join it."""
+    """A machine needs these values to join a multi-machine cluster."""
 
     port: int
     is_spread: bool

@@ -53,7 +53,7 @@ _UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
 
 
 class Shared(NamedTuple):
-    """What the sessions of one instance share."""
+    """The sessions of one instance share these objects."""
 
     databases: MirrorDatabases
     cache: StatementCache

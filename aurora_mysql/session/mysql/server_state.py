@@ -27,7 +27,7 @@ class SessionLimits(Protocol):
 
 
 class ServerState(Protocol):
-    """What all connections of a server share. `SqlServer` implements and documents these members."""
+    """All connections of a server share these members, which `SqlServer` implements and documents."""
 
     executor: ExecutorLike
     services: InstanceServices

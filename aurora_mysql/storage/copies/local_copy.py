@@ -139,7 +139,7 @@ class LocalCopy:
         """Return the history of the highest epoch in this copy.
 
         Raises:
-            CorruptRecordError: it is missing or unreadable. An older one is no fallback: it revives void records.
+            CorruptRecordError: it is missing or unreadable. Using an older one would revive void records.
         """
         for name in sorted((name for name in self.disk.names(self.path) if _is_history(name)), reverse=True):
             with contextlib.suppress(FileNotFoundError):  # a newer history has replaced it
