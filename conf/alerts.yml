@@ -1,4 +1,4 @@
-# Alert rules for Prometheus, over the metrics that every instance serves (docs/monitoring.md).
+# Alert rules for Prometheus, over the metrics that every instance serves (docs/operate/monitoring.md).
 # Clusters are identified by `[cluster] name` and scrape job, so give each cluster its own name or its own job.
 groups:
   - name: aurora-mysql
@@ -39,24 +39,24 @@ groups:
         for: 15m
       - alert: DiskOfACopyNearlyFull
         expr: aurora_mysql_copy_free_bytes < 10e9
-      - alert: BackupBehind # the redo archive can't be written: see docs/backups.md
+      - alert: BackupBehind # the redo archive can't be written: see docs/operate/backups.md
         expr: |
           max by (job, cluster) (
             aurora_mysql_instance_info and on (job, instance) aurora_mysql_archive_lag_seconds > 60
           )
-      - alert: BackupDamaged # `aurora-mysql status` names what the bucket can't restore: see docs/backups.md
+      - alert: BackupDamaged # `aurora-mysql status` names what the bucket can't restore: see docs/operate/backups.md
         expr: |
           max by (job, cluster) (
             aurora_mysql_instance_info and on (job, instance) aurora_mysql_backup_problems > 0
           )
-      - alert: RestoreWindowShortened # by a full disk: see docs/backups.md
+      - alert: RestoreWindowShortened # by a full disk: see docs/operate/backups.md
         expr: |
           max by (job, cluster) (
             aurora_mysql_instance_info and on (job, instance) aurora_mysql_restore_window_shortened == 1
           )
-      - alert: TlsCertificateExpires # within 30 days: see docs/security.md
+      - alert: TlsCertificateExpires # within 30 days: see docs/operate/security.md
         expr: aurora_mysql_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
-      - alert: TableCrashed # error 1194: see docs/troubleshooting.md
+      - alert: TableCrashed # error 1194: see docs/operate/troubleshooting.md
         expr: max by (job, cluster) (aurora_mysql_instance_info and on (job, instance) aurora_mysql_crashed_tables > 0)
       - alert: ReplicationFailed # following an external source: SHOW REPLICA STATUS says why
         expr: |

@@ -1,4 +1,4 @@
-"""Sends a saved row store from one instance to another. docs/formats.md describes the messages.
+"""Sends a saved row store from one instance to another. docs/internals/formats.md describes the messages.
 
 The bytes are those of the file, so they stay encrypted, and the receiver verifies each page when it reads it.
 """

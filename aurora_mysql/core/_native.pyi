@@ -741,7 +741,7 @@ class Filler:
 
 @final
 class WeightTable:
-    """Holds a table of `catalog/collations/unicode/tables.py`, which docs/formats.md describes."""
+    """Holds a table of `catalog/collations/unicode/tables.py`, which docs/internals/formats.md describes."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""A random-access file that is encrypted page by page (docs/formats.md, "Encrypted files").
+"""A random-access file that is encrypted page by page (docs/internals/formats.md, "Encrypted files").
 
 A 64-byte header holds the salt of the file's data key. Each page is stored at a fixed offset as nonce, ciphertext and
 tag. Every write uses a new nonce: 8 random bytes drawn for each open file, and a counter. The page number is

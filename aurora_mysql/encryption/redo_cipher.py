@@ -1,4 +1,4 @@
-"""Encrypt redo records (docs/formats.md, "Encrypted redo records").
+"""Encrypt redo records (docs/internals/formats.md, "Encrypted redo records").
 
 The format is ``0xA1 | key segment (16) | ciphertext | tag (16)``. A key segment is the run of records that one writer
 encrypts with one data key; a new one starts with each epoch and after 10 GiB. Its id is random, so no two writers share

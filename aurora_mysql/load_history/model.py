@@ -1,7 +1,7 @@
 """The load of one period of time, and how periods are merged, limited in size and encoded. This module does no I/O.
 
 Load is counted in *session seconds*: each sample of a running or waiting session stands for one second. The order of
-the fields of the named tuples is stored (see docs/formats.md).
+the fields of the named tuples is stored (see docs/internals/formats.md).
 """
 
 from __future__ import annotations

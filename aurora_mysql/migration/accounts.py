@@ -148,9 +148,7 @@ def copy_accounts(source: Client, cluster: Client, state: State) -> list[Finding
             advice = "Give the applications the newer one, and run ALTER USER ... DISCARD OLD PASSWORD on the source."
             findings.append(account.warn("has two passwords, and only the newer one works in the cluster", advice))
         if "AWSAuthenticationPlugin" in account.definition:
-            advice = (
-                "Turn on IAM authentication in the cluster, and sign its tokens with the cluster's IAM (docs/iam.md)."
-            )
+            advice = "Turn on IAM authentication, and sign tokens with the cluster's IAM (docs/aws/iam.md)."
             findings.append(account.warn("logs in with IAM tokens, and those of AWS don't work here", advice))
     for account in accounts:
         findings += _grant_privileges(cluster, account)

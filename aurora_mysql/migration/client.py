@@ -91,7 +91,7 @@ def require_supported_version(label: str, version: str) -> None:
     if parse_version(version) < parse_version(_OLDEST_MARIADB if "MariaDB" in version else _OLDEST_MYSQL):
         raise MigrationError(
             f"{label} has version {version}, but a live migration needs MySQL {_OLDEST_MYSQL}, Aurora MySQL 3, "
-            f"MariaDB {_OLDEST_MARIADB} or a later one. Upgrade it, or migrate with a dump (docs/migrating.md)"
+            f"MariaDB {_OLDEST_MARIADB} or a later one. Upgrade it, or migrate with a dump (docs/operate/migrating.md)"
         )
 
 

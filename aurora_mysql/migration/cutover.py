@@ -179,7 +179,7 @@ def _switch_or_undo(
     except (MigrationError, KeyboardInterrupt) as error:
         reason = str(error) or "interrupted"
         if isinstance(error, StatementError) and error.errno in ACCESS_DENIED:
-            reason += ". Give the source's account the cutover's privileges from docs/migrating.md"
+            reason += ". Give the source's account the cutover's privileges from docs/operate/migrating.md"
         if check and not options.keeps_writable:
             reason += ". To write to the source meanwhile, turn read_only off in its parameter group"
         try:

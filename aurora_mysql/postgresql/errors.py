@@ -83,7 +83,7 @@ class PgError(Exception):
         return self
 
 
-def unsupported(feature: str, hint: str = "docs/postgresql.md lists what this endpoint supports.") -> PgError:
+def unsupported(feature: str, hint: str = "docs/develop/postgresql.md lists what this endpoint supports.") -> PgError:
     return PgError("0A000", f"{feature} is not supported", hint=hint)
 
 

@@ -1,6 +1,6 @@
 """The format of an encrypted log file: a header, followed by one authenticated frame for each write.
 
-A frame is bound to its file and its offset, so it can't be moved or repeated. See docs/formats.md.
+A frame is bound to its file and its offset, so it can't be moved or repeated. See docs/internals/formats.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Archived redo: consecutive complete commits as one byte stream, which the chunk store keeps for snapshots.
 
 The stream is a header followed by the records, so a reader assembles commits just as it does from the volume. See
-docs/formats.md, "Archived redo".
+docs/internals/formats.md, "Archived redo".
 """
 
 from __future__ import annotations

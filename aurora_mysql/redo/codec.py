@@ -1,4 +1,4 @@
-"""Encode commits as redo records and decode them (docs/formats.md, "Redo records").
+"""Encode commits as redo records and decode them (docs/internals/formats.md, "Redo records").
 
 A record is a 2-byte header (format, flags) and a body. A large commit is split into parts, whose headers also have the
 part's number and the number of parts. The joined body is msgpack, compressed with zstd if that saves space.

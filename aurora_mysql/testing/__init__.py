@@ -1,4 +1,4 @@
-"""Temporary clusters for an application's tests. See docs/testing.md.
+"""Temporary clusters for an application's tests. See docs/develop/testing.md.
 
 This package controls a cluster only through the command line and SQL. The pytest fixtures are in
 :mod:`aurora_mysql.testing.pytest_plugin`, which is the only module that imports pytest.

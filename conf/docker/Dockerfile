@@ -1,4 +1,4 @@
-# An image that runs a cluster, or one machine of a cluster. See docs/install.md. Build it in the checkout's root:
+# An image that runs a cluster, or one machine of a cluster. See docs/start/install.md. Build it in the checkout's root:
 #
 #   docker build -f conf/docker/Dockerfile -t aurora-mysql .
 FROM debian:bookworm-slim AS build

@@ -1,4 +1,4 @@
-# A cluster of three machines as containers on one host. See docs/machines.md.
+# A cluster of three machines as containers on one host. See docs/operate/machines.md.
 name: aurora-mysql
 
 x-machine: &machine

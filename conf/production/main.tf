@@ -1,4 +1,4 @@
-# The database of docs/production.md: a cluster that other machines can reach, with its groups and notifications.
+# The database of docs/operate/production.md: a cluster that other machines can reach, with its groups and notifications.
 
 terraform {
   required_providers {

@@ -25,9 +25,9 @@ pytestmark = [
     pytest.mark.skipif(shutil.which("mysql") is None, reason="the mysql command line client is not installed"),
 ]
 
-INSTALLING_PAGES = ["README.md", "docs/install.md"]
+INSTALLING_PAGES = ["README.md", "docs/start/install.md"]
 #: Pages that start and stop their own clusters, in the order of a first use.
-PAGES = [*INSTALLING_PAGES, "docs/tutorial.md", "docs/postgresql.md"]
+PAGES = [*INSTALLING_PAGES, "docs/start/tutorial.md", "docs/develop/postgresql.md"]
 #: The migration guide needs a MySQL server, so tests/migration runs it.
 #: Pages that assume a running cluster. The first two need all instances up, so they precede those that fail over.
 GUIDES = [
@@ -168,7 +168,7 @@ def reader(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimulatedUser]:
 @pytest.mark.parametrize("page", PAGES)
 def test_documented_commands_work(reader: SimulatedUser, page: str) -> None:
     """The order matters: the tutorial continues from the README."""
-    if page == "docs/postgresql.md":
+    if page == "docs/develop/postgresql.md":
         require_postgresql()
     with lock_build() if page in INSTALLING_PAGES else nullcontext():
         reader.follow(ROOT / page)
@@ -183,4 +183,5 @@ def user_with_cluster(reader: SimulatedUser) -> Iterator[SimulatedUser]:
 @pytest.mark.parametrize("guide", GUIDES)
 def test_guide_works_on_a_running_cluster(user_with_cluster: SimulatedUser, guide: str) -> None:
     """The guides use the installation that the pages above have made."""
-    user_with_cluster.follow(ROOT / "docs" / f"{guide}.md")
+    [page] = (ROOT / "docs").glob(f"*/{guide}.md")
+    user_with_cluster.follow(page)

@@ -27,7 +27,7 @@ def output(machine: Container, commands: str) -> str:
 
 
 def test_service_survives_crash_upgrade_and_reboot(tmp_path: Path) -> None:
-    pages = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+    pages = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*/*.md"), key=lambda page: page.name)]
     packages, install, upgrade = (
         block.commands.replace("$PWD/build", str(CARGO_TARGET_DIR))
         for page in pages

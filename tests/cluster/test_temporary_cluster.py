@@ -1,4 +1,4 @@
-"""Test `aurora_mysql.testing` as an application's tests use it, including the examples in docs/testing.md."""
+"""Test `aurora_mysql.testing` as an application's tests use it, including the examples in docs/develop/testing.md."""
 
 from __future__ import annotations
 
@@ -182,7 +182,9 @@ def test_urls_escape_special_characters() -> None:
 
 def run_example(directory: Path, *arguments: str) -> str:
     """Write the manual's examples to the files that their first lines name, and run Python there."""
-    for name, code in re.findall(r"(?ms)^```python\n# (\S+)\n(.*?)^```", (ROOT / "docs/testing.md").read_text()):
+    for name, code in re.findall(
+        r"(?ms)^```python\n# (\S+)\n(.*?)^```", (ROOT / "docs/develop/testing.md").read_text()
+    ):
         (directory / name).write_text(code)
     environment = {name: value for name, value in ENVIRONMENT.items() if not name.startswith("PYTEST_")}
     environment |= {"TMPDIR": str(directory), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}

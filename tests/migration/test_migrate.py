@@ -444,7 +444,7 @@ def test_failed_or_killed_cutover_is_undone(pair: Pair) -> None:
 
 
 def test_commands_of_the_guide_work(pair: Pair, tmp_path: Path) -> None:
-    page = ROOT / "docs" / "migrating.md"
+    page = ROOT / "docs/operate/migrating.md"
     run(
         pair.source,
         """CREATE DATABASE crm; USE crm; CREATE TABLE customer (id INT PRIMARY KEY, name TEXT);

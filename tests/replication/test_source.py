@@ -31,7 +31,7 @@ from tests.support.source_servers import find_mysql_program, run_source
 
 
 def read_manual_statements():
-    return re.findall(r"```sql\n(.*?)```", (ROOT / "docs" / "replication.md").read_text(), re.DOTALL)
+    return re.findall(r"```sql\n(.*?)```", (ROOT / "docs/operate/replication.md").read_text(), re.DOTALL)
 
 
 @pytest.fixture(scope="module")

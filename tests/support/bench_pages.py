@@ -1,4 +1,4 @@
-"""Render the results of scripts/bench/all as the tables of docs/benchmarks.md and the README, without I/O.
+"""Render the results of scripts/bench/all as the tables of docs/reference/benchmarks.md and the README, without I/O.
 
 A page has a block between `<!-- begin NAME -->` and `<!-- end NAME -->` for each table. The figures of a part are the
 JSON document that its script writes with `--json`.
@@ -247,7 +247,7 @@ def _render_bulk(figures: Any) -> Section:
     return Section(table, comparisons, [headline])
 
 
-#: Each part's renderer, and the anchor of its section in docs/benchmarks.md.
+#: Each part's renderer, and the anchor of its section in docs/reference/benchmarks.md.
 _PARTS: dict[str, tuple[Callable[[Any], Section], str]] = {
     "realistic": (_render_realistic, "skewed-data"),
     "growth": (_render_growth, "growth-with-random-keys"),
@@ -274,7 +274,7 @@ def _describe_run(results: Sequence[Result]) -> str:
 
 def _render_headlines(sections: Mapping[str, Section]) -> str:
     def link(part: str, workload: str) -> str:
-        return f"[{workload}](docs/benchmarks.md#{_PARTS[part][1]})"
+        return f"[{workload}](docs/reference/benchmarks.md#{_PARTS[part][1]})"
 
     rows = [[link(part, name), *rest] for part, section in sections.items() for name, *rest in section.headlines]
     comparisons = [(part, one) for part, section in sections.items() for one in section.comparisons]

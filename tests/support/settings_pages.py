@@ -36,8 +36,8 @@ _SAMPLE_TABLES = """\
 # port = 3306
 # tier = 1
 
-## Each [[security_group]] allows clients from some networks (docs/security-groups.md). Without any, all are allowed.
-## A group without `ports` applies to all ports.
+## Each [[security_group]] allows clients from some networks (docs/aws/security-groups.md). Without any, all are
+## allowed. A group without `ports` applies to all ports.
 # [[security_group]]
 # sources = ["10.0.0.0/16", "127.0.0.1"]
 # ports = ["3306-3308"]
@@ -46,11 +46,13 @@ _SAMPLE_TABLES = """\
 
 def format_files() -> dict[Path, str]:
     """Return the text that the sample and the reference page must have."""
-    descriptions, page = read_descriptions(), _ROOT / "docs" / "settings.md"
+    descriptions, page = read_descriptions(), _ROOT / "docs/reference/settings.md"
     introduction = page.read_text().partition(_MARK)[0]
+    # The descriptions' links are relative to docs/, and the page is one folder below.
+    reference = re.sub(r"\]\((?=\w+/)", "](../", "\n".join([_MARK, *_format_reference(descriptions)]))
     return {
         _ROOT / "conf" / "cluster.toml": "\n".join(_format_sample(descriptions)),
-        page: introduction + "\n".join([_MARK, *_format_reference(descriptions)]),
+        page: introduction + reference,
     }
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from tests.support.cluster import ROOT
 
-_DESIGN_PAGES = sorted(str(page.relative_to(ROOT)) for page in (ROOT / "docs" / "design").glob("*.md"))
+_DESIGN_PAGES = sorted(str(page.relative_to(ROOT)) for page in (ROOT / "docs/internals/design").glob("*.md"))
 
 
-@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/code-map.md", *_DESIGN_PAGES])
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/code-map.md", *_DESIGN_PAGES])
 def test_every_path_exists(page):
     paths = set(re.findall(r"`(\w+/[\w/.]*|\w+\.py)`", (ROOT / page).read_text()))
     # The package tables name sub-packages without their parent.

@@ -2,7 +2,7 @@
 
 A setting is one field of `ClusterConfig`. Its parser, its checks and its place in the file follow from the arguments of
 `Section.add` (see `config_declarations.Options`). The string below the field describes it for users, in Markdown.
-`scripts/generate-settings` copies those strings into conf/cluster.toml and docs/settings.md.
+`scripts/generate-settings` copies those strings into conf/cluster.toml and docs/reference/settings.md.
 """
 
 from __future__ import annotations
@@ -112,7 +112,8 @@ class ClusterConfig:
     routing_port: int = ENDPOINTS.add(3308, between=_PORTS)
     """The routing endpoint's port. If it isn't set, a free one is picked and kept when 3308 is taken or `port` is 0."""
     postgresql_port: int = ENDPOINTS.add(OFF, between=(OFF, 65535))
-    """The port of the [PostgreSQL endpoint](postgresql.md). -1 turns the endpoint off, and 0 picks a free port."""
+    """The port of the [PostgreSQL endpoint](develop/postgresql.md). -1 turns the endpoint off, and 0 picks a free
+    port."""
     postgresql_reader_port: int = ENDPOINTS.add(0, between=_PORTS)
     """The port at which PostgreSQL's clients reach the readers, if that endpoint is on. 0 picks a free port."""
 
@@ -237,8 +238,8 @@ class ClusterConfig:
     duckdb_threads: int = ENGINE.add(2, between=(1, 256))
     """The number of DuckDB's worker threads."""
     memory_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=MIN_TOTAL_BYTES)
-    """The [total memory](capacity.md#memory) for caches and uncommitted rows. Unless it is 0, it replaces the defaults
-    of `memory_limit_bytes`, `row_store_bytes`, `plan_cache_bytes` and `uncommitted_rows_bytes`."""
+    """The [total memory](operate/capacity.md#memory) for caches and uncommitted rows. Unless it is 0, it replaces the
+    defaults of `memory_limit_bytes`, `row_store_bytes`, `plan_cache_bytes` and `uncommitted_rows_bytes`."""
     memory_limit_bytes: int = ENGINE.add(_GIB, between=(64 * _MIB, 64 * _TIB), depends_on_memory=True)
     """The memory for DuckDB. The default is 1 GiB, or less so that all instances together use at most half of the
     machine's or container's memory."""
@@ -358,7 +359,7 @@ class ClusterConfig:
     cluster_backups: str = MANAGER.add("", is_restored=False)
     """The place where the API's clusters keep their backups, such as `"s3://backups/clusters"`."""
     dns_zone: str = MANAGER.add("", normalize=rules.normalize_zone)
-    """Gives the endpoints [DNS names](dns.md) under this zone, such as `"db.example.com"`."""
+    """Gives the endpoints [DNS names](aws/dns.md) under this zone, such as `"db.example.com"`."""
     dns_host: str = MANAGER.add(_LOOPBACK, kind=Kind.HOST)
     """The address at which the manager answers for that zone, over UDP and TCP."""
     dns_port: int = MANAGER.add(53, between=_PORTS)
@@ -369,7 +370,7 @@ class ClusterConfig:
     """If this is false, the clusters keep their generated certificates. Use that until all clients trust
     `manager/ca.pem`."""
     notification_destinations: str = MANAGER.add("", check=parse_destinations)
-    """The URLs under which [SNS subscribers](notifications.md) may be, such as `"https://hooks.example.com/db,
+    """The URLs under which [SNS subscribers](aws/notifications.md) may be, such as `"https://hooks.example.com/db,
     http://10.0.0.5:8080"`. If this is empty, nothing is delivered."""
     notification_ca: str = MANAGER.add("", kind=Kind.FILE)
     """The CA certificates that are trusted for HTTPS subscribers, besides the system's."""

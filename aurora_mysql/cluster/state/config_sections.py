@@ -29,15 +29,18 @@ ENGINE = Section("engine", "Each of these settings applies to every instance sep
 FAILOVER = Section(
     "failover", "An instance counts as hung, and is killed, when one of the first four timeouts expires.", Heirs.ALL
 )
-AUTO_SCALING = Section("auto_scaling", "If a target is set, the cluster [adds and removes readers](scaling.md).")
+AUTO_SCALING = Section("auto_scaling", "If a target is set, the cluster [adds and removes readers](aws/scaling.md).")
 METRICS = Section("metrics", "Prometheus reads the metrics from each instance.")
 LOGS = Section(
     "logs",
-    "These settings control the [audit, slow and general logs](logs.md). `SET PERSIST` takes precedence over them.",
+    "These settings control the [audit, slow and general logs](operate/logs.md). "
+    "`SET PERSIST` takes precedence over them.",
     takes_parameter_forms=True,
 )
-LOAD = Section("load", "Each instance keeps a [history of load](load.md).", Heirs.ALL)
+LOAD = Section("load", "Each instance keeps a [history of load](operate/load.md).", Heirs.ALL)
 CLOUDWATCH = Section("cloudwatch", "The cluster can send its logs to CloudWatch Logs.", takes_parameter_forms=True)
-MANAGER = Section("manager", "The manager serves the [AWS-compatible API](api.md) and the web console.")
+MANAGER = Section("manager", "The manager serves the [AWS-compatible API](aws/api.md) and the web console.")
 # A restored cluster is alone on its machine.
-MACHINES = Section("machines", "Only [multi-machine clusters](machines.md) use these settings.", is_restored=False)
+MACHINES = Section(
+    "machines", "Only [multi-machine clusters](operate/machines.md) use these settings.", is_restored=False
+)

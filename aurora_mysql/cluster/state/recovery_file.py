@@ -1,4 +1,4 @@
-"""The bucket's `recovery.json`, which has what a restore needs besides the data (docs/formats.md, "The bucket").
+"""The bucket's `recovery.json` has what a restore needs besides the data (docs/internals/formats.md, "The bucket").
 
 Secrets are always encrypted: with the cluster's root key, or in an unencrypted cluster with a key that the operator's
 `[chunk_store] key` wraps. Without either key they stay out of the bucket.

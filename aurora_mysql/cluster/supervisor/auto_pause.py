@@ -1,4 +1,4 @@
-"""Pause an idle cluster, and finish its resumption. docs/design/cluster.md describes the steps."""
+"""Pause an idle cluster, and finish its resumption. docs/internals/design/cluster.md describes the steps."""
 
 from __future__ import annotations
 

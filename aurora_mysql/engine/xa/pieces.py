@@ -1,4 +1,4 @@
-"""Stores the changes of a large prepared transaction as many small rows of an internal table (docs/formats.md)."""
+"""Store a large prepared transaction's changes as many small rows of an internal table (docs/internals/formats.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The internal table of prepared transactions, and the encoding of its rows (docs/formats.md).
+"""The internal table of prepared transactions, and the encoding of its rows (docs/internals/formats.md).
 
 The table is an ordinary one to the redo log, checkpoints and backups. No account has a privilege on it.
 """

@@ -67,7 +67,9 @@ def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
     elif not _OTHER_STATEMENT.match(outline):
         words = outline.replace("OR REPLACE ", "").split()
         size = 3 if words[1] in ("ON", "TEMP", "TEMPORARY", "UNLOGGED", "MATERIALIZED", "FOREIGN") else 2
-        raise unsupported(" ".join(words[:size]), _HINTS.get(words[1], "docs/postgresql.md lists the supported DDL."))
+        raise unsupported(
+            " ".join(words[:size]), _HINTS.get(words[1], "docs/develop/postgresql.md lists the supported DDL.")
+        )
     elif _CREATE_TABLE.match(outline) and len(parts := _split(tokens, "AS")) > 1:
         option = _WITH_DATA.search(outline)
         end = tokens[-1 - (option[0].count(" ") if option else 0)].end

@@ -1,4 +1,4 @@
-"""The stored form of the binary log (docs/formats.md, "The binary log").
+"""The stored form of the binary log (docs/internals/formats.md, "The binary log").
 
 All files form one stream of bytes, in which an *offset* counts from the time when the log was turned on. A client's
 *position* counts from the start of a file.

@@ -1,4 +1,4 @@
-"""The chunks that make up an instance's file, and their record beside it (docs/formats.md, "Checkpoints").
+"""The chunks that make up an instance's file, and their record beside it (docs/internals/formats.md, "Checkpoints").
 
 The record is valid only for the file, and the state of its headers, that it was written for. DuckDB changes a header
 with each checkpoint, and in between writes only blocks that the headers don't reference. A block that the record misses

@@ -1,4 +1,4 @@
-"""Store ranges of redo as objects beside the chunks (docs/formats.md, "The redo archive").
+"""Store ranges of redo as objects beside the chunks (docs/internals/formats.md, "The redo archive").
 
 Only durable records are archived, and those never change. Two writers may therefore archive overlapping ranges, and a
 write may be repeated after a timeout: a reader takes each LSN from any object that has it. Each object names the time

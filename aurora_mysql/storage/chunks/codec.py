@@ -1,4 +1,4 @@
-"""Name, compress and optionally encrypt chunks (docs/formats.md, "Encrypted chunks").
+"""Name, compress and optionally encrypt chunks (docs/internals/formats.md, "Encrypted chunks").
 
 An encrypted chunk is named by a keyed digest. The name reveals nothing without the key, yet equal chunks under one root
 key are deduplicated, also across clones. An unkeyed digest covers the ciphertext, so zones can be checked, repaired and

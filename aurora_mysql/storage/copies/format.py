@@ -1,4 +1,4 @@
-"""The on-disk format of a copy (docs/formats.md, "Volume"): headers, records, fence and epoch history."""
+"""The on-disk format of a copy (docs/internals/formats.md, "Volume"): headers, records, fence and epoch history."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The format of the journal that the copies on one disk share (docs/formats.md, "Journal"). No I/O.
+"""The format of the journal that the copies on one disk share (docs/internals/formats.md, "Journal"). No I/O.
 
 An entry holds a batch and its offset in each copy's segment. The bytes at an offset of a segment never change once they
 are written, so an entry is never out of date: any process may apply it, at any time and more than once.

@@ -1,4 +1,4 @@
-"""Test how benchmark results become the tables of docs/benchmarks.md and the README."""
+"""Test how benchmark results become the tables of docs/reference/benchmarks.md and the README."""
 
 from __future__ import annotations
 
@@ -72,10 +72,11 @@ def test_page_has_the_figures(line: str) -> None:
 
 def test_readme_has_the_weakest_result_of_any_part() -> None:
     results = make_results()
-    weakest = "[Lookups: by UUID](docs/benchmarks.md#skewed-data) | CPU time | 0.50, or 2.0 times slower |"
+    weakest = "[Lookups: by UUID](docs/reference/benchmarks.md#skewed-data) | CPU time | 0.50, or 2.0 times slower |"
     assert weakest in render(results)[1]
     results["conditions"]["figures"]["conditions"][1]["ratio"] = 0.04
-    weakest = "[A transaction that only reads](docs/benchmarks.md#outside-sysbench) | Throughput | 0.040, or 25 times"
+    link = "[A transaction that only reads](docs/reference/benchmarks.md#outside-sysbench)"
+    weakest = f"{link} | Throughput | 0.040, or 25 times"
     assert weakest in render(results)[1]
 
 

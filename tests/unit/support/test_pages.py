@@ -77,5 +77,5 @@ def test_documentation_links_resolve() -> None:
 
 
 def test_architecture_links_to_every_design_page() -> None:
-    linked = set(re.findall(r"\]\(docs/design/([\w-]+\.md)\)", (ROOT / "ARCHITECTURE.md").read_text()))
-    assert linked and linked == {page.name for page in (ROOT / "docs" / "design").glob("*.md")}
+    linked = set(re.findall(r"\]\(docs/internals/design/([\w-]+\.md)\)", (ROOT / "ARCHITECTURE.md").read_text()))
+    assert linked and linked == {page.name for page in (ROOT / "docs/internals/design").glob("*.md")}

@@ -1,4 +1,4 @@
-"""Read the weight tables in `weights.bin`, which scripts/measure-collations writes and docs/formats.md describes.
+"""Read the weight tables in `weights.bin`, which scripts/measure-collations writes (docs/internals/formats.md).
 
 Stored keys are derived from these tables, so the content of an existing table must never change.
 """

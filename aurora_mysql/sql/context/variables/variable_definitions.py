@@ -43,7 +43,7 @@ _OPTIMIZER_SWITCH = (
 
 
 class Effect(Enum):
-    """The effect of setting a variable. docs/variables.md lists the variables of each kind."""
+    """The effect of setting a variable. docs/reference/variables.md lists the variables of each kind."""
 
     #: The server reads the value and behaves accordingly.
     APPLIED = auto()

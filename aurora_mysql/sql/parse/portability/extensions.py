@@ -1,6 +1,6 @@
 """The forms that this server accepts and MySQL 8.0 rejects, by their first token.
 
-Each warning has the number of MySQL's error. docs/mysql.md lists the forms.
+Each warning has the number of MySQL's error. docs/reference/mysql.md lists the forms.
 """
 
 from __future__ import annotations

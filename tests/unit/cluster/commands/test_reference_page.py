@@ -32,7 +32,7 @@ def list_commands(parser: argparse.ArgumentParser, path: str = "") -> Iterator[t
 
 
 def test_every_command_and_flag_is_documented() -> None:
-    page = (ROOT / "docs" / "cli.md").read_text()
+    page = (ROOT / "docs/reference/cli.md").read_text()
     table = page[page.index("## Commands") : page.index("## Starting a cluster")]
     documented = {}
     for row in re.findall(r"^\| `(.*)$", table, re.M):
@@ -54,5 +54,6 @@ def test_every_setting_is_documented() -> None:
     ["analytics", "backups", "capacity", "high-availability", "machines", "security", "settings", "troubleshooting"],
 )
 def test_pages_mention_only_existing_settings(name: str) -> None:
-    named = set(re.findall(r"`([a-z_]+_(?:s|bytes))`", (ROOT / "docs" / f"{name}.md").read_text()))
+    [page] = (ROOT / "docs").glob(f"*/{name}.md")
+    named = set(re.findall(r"`([a-z_]+_(?:s|bytes))`", page.read_text()))
     assert named and named <= {key for keys in SECTIONS.values() for key in keys}

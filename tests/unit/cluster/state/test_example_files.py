@@ -32,7 +32,7 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
 
 
 def test_unit_uses_the_documented_directories() -> None:
-    page = (ROOT / "docs" / "install.md").read_text()
+    page = (ROOT / "docs/start/install.md").read_text()
     unit = (CONF / "aurora-mysql.service").read_text()
     for directory in ("/opt/aurora-mysql", "/var/lib/aurora-mysql"):
         assert directory in unit and directory in page
@@ -62,4 +62,6 @@ def test_logrotate_loses_no_line(tmp_path: Path) -> None:
 
 def test_alerts_use_only_documented_metrics() -> None:
     named = set(re.findall(r"aurora_mysql_\w+", (CONF / "alerts.yml").read_text()))
-    assert named and named <= set(re.findall(r"`(aurora_mysql_\w+)`", (ROOT / "docs" / "monitoring.md").read_text()))
+    assert named and named <= set(
+        re.findall(r"`(aurora_mysql_\w+)`", (ROOT / "docs/operate/monitoring.md").read_text())
+    )

@@ -24,7 +24,7 @@ from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from tests.support.local_server import LocalServer, query, run_local_server
 
 SOURCE = Path(aurora_mysql.__file__).parent
-MANUAL = (SOURCE.parent / "docs" / "variables.md").read_text()
+MANUAL = (SOURCE.parent / "docs/reference/variables.md").read_text()
 HEADINGS = {Effect.APPLIED: "take effect", Effect.IGNORED: "give a warning"}
 #: Files that name variables without acting on their values.
 DECLARATIONS = ("variable_definitions.py", "read_only_variables.py", "variable_values.py", "sql_mode.py")

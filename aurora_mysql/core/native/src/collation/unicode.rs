@@ -1,4 +1,4 @@
-//! The Unicode collations (`catalog/collations/unicode/`). docs/formats.md describes their weight tables.
+//! The Unicode collations (`catalog/collations/unicode/`). docs/internals/formats.md describes their weight tables.
 
 use std::collections::HashMap;
 use std::fmt::Write;

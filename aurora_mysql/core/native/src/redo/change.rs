@@ -1,4 +1,4 @@
-//! Encodes and decodes the changes in the body of a redo record (docs/formats.md, "Body").
+//! Encodes and decodes the changes in the body of a redo record (docs/internals/formats.md, "Body").
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Encodes and decodes the write history that a commit carries for the binary log (docs/formats.md, "The binary log").
+//! Encodes and decodes the write history that a commit carries for the binary log (docs/internals/formats.md, "The binary log").
 
 use super::values::{pack, unpack};
 use crate::transaction::history::Step;

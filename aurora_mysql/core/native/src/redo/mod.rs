@@ -1,4 +1,4 @@
-//! The rows of redo records (docs/formats.md, "Redo records"). Python handles the header, compression and the catalog.
+//! The rows of redo records (docs/internals/formats.md, "Redo records"). Python handles the header, compression and the catalog.
 
 pub mod change;
 pub mod history;

@@ -1,4 +1,4 @@
-//! Converts values to and from their form in redo records (docs/formats.md, "Values").
+//! Converts values to and from their form in redo records (docs/internals/formats.md, "Values").
 
 use crate::values::{CALENDAR_DAYS, DAY_US, EPOCH_ORDINAL, Value, is_calendar_day, is_utf8, join_zero_date, split_day};
 use crate::wire::msgpack::{Malformed, Parsed, Token};
