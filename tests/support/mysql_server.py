@@ -1,4 +1,4 @@
-"""Run a private MySQL 8.0 server: the oracle of comparisons and the first peer of benchmarks."""
+"""Run a private MySQL 8.0 or 8.4 server: the oracle of comparisons and the first peer of benchmarks."""
 
 from __future__ import annotations
 
@@ -16,24 +16,27 @@ from tests.support.prepare import run_prepare
 
 #: The reason for skipping a test that needs MySQL.
 MISSING = "needs MySQL 8.0: run scripts/test --system with micromamba on the PATH, or set MYSQL_PREFIX"
+MISSING_84 = "needs MySQL 8.4: run scripts/test --system with micromamba on the PATH, or set MYSQL_84_PREFIX"
+#: For each version, the environment variable that names its installation, and the default folder in the checkout.
+_INSTALLATIONS = {"8.0": ("MYSQL_PREFIX", ".mysql"), "8.4": ("MYSQL_84_PREFIX", ".mysql-8.4")}
 _TIME_ZONES = Path("/usr/share/zoneinfo")
 
 
-def _prefix() -> Path:
-    return Path(os.environ.get("MYSQL_PREFIX") or ROOT / ".mysql")
+def _prefix(version: str) -> Path:
+    variable, folder = _INSTALLATIONS[version]
+    return Path(os.environ.get(variable) or ROOT / folder)
 
 
-def find_programs() -> Path:
+def find_programs(version: str = "8.0") -> Path:
     """Return the directory that has `mysqld`, after installing it from conda-forge if necessary.
 
-    The installation is `$MYSQL_PREFIX`, or `.mysql` in the checkout. Raises RuntimeError if it is missing and there
-    is no micromamba.
+    Raises RuntimeError if the installation is missing and there is no micromamba.
     """
-    prefix = _prefix()
+    prefix = _prefix(version)
     if not (prefix / "bin" / "mysqld").exists():
         if shutil.which("micromamba") is None:
-            raise RuntimeError(f"no MySQL in {prefix}: install micromamba, or set MYSQL_PREFIX to a MySQL 8.0")
-        run_prepare('install_mysql "$2"', prefix)
+            raise RuntimeError(f"no MySQL in {prefix}: install micromamba, or set {_INSTALLATIONS[version][0]}")
+        run_prepare('install_mysql "$2" "$3"', prefix, version)
     return prefix / "bin"
 
 
@@ -41,14 +44,15 @@ class MySqlServer(PeerServer):
     """Run `mysqld` with utf8mb4 as its character set and with the time zone tables loaded."""
 
     name = "MySQL"
+    series = "8.0"
 
-    @staticmethod
-    def available() -> bool:
-        return (_prefix() / "bin" / "mysqld").exists() and _TIME_ZONES.is_dir()
+    @classmethod
+    def available(cls) -> bool:
+        return (_prefix(cls.series) / "bin" / "mysqld").exists() and _TIME_ZONES.is_dir()
 
     def _initialise(self, arguments: list[str]) -> list[str]:
         command = [
-            str(find_programs() / "mysqld"),
+            str(find_programs(self.series) / "mysqld"),
             *arguments,
             # conda-forge's build defaults to utf8mb3, unlike Oracle's.
             "--character-set-server=utf8mb4",
@@ -60,7 +64,7 @@ class MySqlServer(PeerServer):
     def start(self) -> None:
         super().start()
         if self._needs_time_zones:
-            self._load_time_zones(find_programs())
+            self._load_time_zones(find_programs(self.series))
 
     def _load_time_zones(self, programs: Path) -> None:
         """Fill the time zone tables, which conda-forge's build leaves empty."""
@@ -68,6 +72,13 @@ class MySqlServer(PeerServer):
         script = subprocess.run(converter, check=True, capture_output=True).stdout
         client = [str(programs / "mysql"), "--no-defaults", "-h127.0.0.1", f"-P{self.port}", "-uroot", "mysql"]
         subprocess.run(client, input=b"SET sql_log_bin = 0;\n" + script, check=True, capture_output=True)
+
+
+class MySql84Server(MySqlServer):
+    """Run MySQL 8.4, the oracle of engine version 8.4."""
+
+    name = "MySQL 8.4"
+    series = "8.4"
 
 
 class TunedMySqlServer(MySqlServer):
@@ -78,11 +89,11 @@ class TunedMySqlServer(MySqlServer):
 
 
 @contextmanager
-def temporary_mysql(options: Sequence[str] = ()) -> Iterator[MySqlServer]:
+def temporary_mysql(options: Sequence[str] = (), kind: type[MySqlServer] = MySqlServer) -> Iterator[MySqlServer]:
     """Run a MySQL that doesn't sync its commits, in a temporary directory."""
     with (
         tempfile.TemporaryDirectory(prefix="mysql-") as directory,
-        closing(MySqlServer(Path(directory) / "server", options=[*WITHOUT_SYNCS, *options])) as server,
+        closing(kind(Path(directory) / "server", options=[*WITHOUT_SYNCS, *options])) as server,
     ):
         server.start()
         yield server
