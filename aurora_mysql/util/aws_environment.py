@@ -13,6 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote, unquote
 
+from aurora_mysql.util.memory_files import create_memory_file
+
 RECORD_VARIABLE = "AURORA_MANAGER_EXPORTS"
 _KEY_ID, _SECRET = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
 #: The record has the earlier values of these variables. It never has a secret, so an earlier access key is lost.
@@ -66,6 +68,6 @@ def extend_default_authorities(pem: bytes) -> str:
 
     paths = filter(None, (get_cert_path(True), ssl.get_default_verify_paths().cafile))
     content = b"\n".join([*(Path(path).read_bytes() for path in paths), pem])
-    path = f"/proc/self/fd/{os.memfd_create('authorities')}"
+    path = f"/proc/self/fd/{create_memory_file('authorities')}"
     Path(path).write_bytes(content)
     return path

@@ -15,6 +15,7 @@ from typing import TextIO
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.memory_files import create_memory_file
 from aurora_mysql.util.subprocesses import module_command
 
 #: The last line that `start` prints. Programs wait for it.
@@ -84,7 +85,7 @@ class _Relay:
     """
 
     def __init__(self, destination: TextIO) -> None:
-        self.descriptor = os.memfd_create("start-output")
+        self.descriptor = create_memory_file("start-output")
         self._destination, self._offset = destination, 0
 
     def copy_lines(self) -> list[str]:

@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 from aurora_mysql.core._native import Core
+from aurora_mysql.util.memory_files import create_memory_file
 
 log = logging.getLogger(__name__)
 
@@ -34,7 +35,7 @@ class CommitMark:
         """Invalidate the previous writer's mark, which can be valid for `valid_s` more. This precedes all commits."""
         try:
             if self._descriptor < 0:
-                self._descriptor = os.memfd_create("aurora-commit-mark")
+                self._descriptor = create_memory_file("aurora-commit-mark")
             os.pwrite(self._descriptor, bytes(_MARK_BYTES), 0)
             await asyncio.to_thread(self._write_name)
         except OSError as error:

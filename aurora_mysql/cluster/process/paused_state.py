@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
 from aurora_mysql.network.firewall import Rule
+from aurora_mysql.util.memory_files import create_memory_file
 from aurora_mysql.util.subprocesses import module_command
 
 if TYPE_CHECKING:
@@ -89,7 +90,7 @@ class PausedState:
         self._execute(self.command)
 
     def _execute(self, command: Sequence[str]) -> NoReturn:
-        with open(os.memfd_create("paused-state", 0), "w+b") as file:
+        with open(create_memory_file("paused-state", inheritable=True), "w+b") as file:
             file.write(json.dumps(dataclasses.asdict(self)).encode())
             file.seek(0)
             self._set_inheritable(True)

@@ -18,6 +18,7 @@ from typing import IO
 from aurora_mysql.core._native import Filler, Store, StoreError
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.memory_files import create_memory_file
 
 log = logging.getLogger(__name__)
 
@@ -149,7 +150,7 @@ class StoreFile:
                 return
             self._is_in_memory = self._measure_disk_limit(0) < self._memory_file_limit_bytes
             if self._is_in_memory:
-                file: IO[bytes] = open(os.memfd_create("row-store"), "r+b")  # noqa: SIM115
+                file: IO[bytes] = open(create_memory_file("row-store"), "r+b")  # noqa: SIM115
             elif self._path is None:
                 file = tempfile.TemporaryFile(dir=self._directory)  # noqa: SIM115
             else:

@@ -18,6 +18,7 @@ from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.messages import Connected, Request
 from aurora_mysql.sql.context.replica_control import SourceSettings
+from aurora_mysql.util.memory_files import create_memory_file
 from aurora_mysql.util.system_zone import identify_system_zone
 
 _LOGIN_TIMEOUT_S = 10
@@ -163,7 +164,7 @@ def _build_tls_context(source: SourceSettings) -> ssl.SSLContext:
         context.load_cert_chain(source.ssl_cert, source.ssl_key or None, password="")
     elif source.client_pem:
         # The ssl module reads keys only from files, and this one must not reach a disk.
-        with os.fdopen(os.memfd_create("client-key"), "wb", buffering=0) as file:
+        with os.fdopen(create_memory_file("client-key"), "wb", buffering=0) as file:
             file.write(source.client_pem.encode())
             context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
     if source.ssl_cipher:

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.cluster.process.pidfd import open_pidfd
 from tests.support.preloaded.request import find_module, select_startup_variables
 
 _PR_SET_CHILD_SUBREAPER = 36
@@ -113,7 +114,7 @@ async def _start_with_popen(*command: str, limit: int = 64 << 10, **options: Any
         loop, protocol, command, False, *streams, 0, waiter=connected, **options
     )
     child = transport.get_extra_info("subprocess")
-    pidfd = os.pidfd_open(child.pid)
+    pidfd = open_pidfd(child.pid)
 
     def on_exit() -> None:
         loop.remove_reader(pidfd)

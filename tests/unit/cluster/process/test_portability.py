@@ -20,13 +20,14 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.supervisor.handlers import Requests
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.storage.io.disk import LocalDisk, write_durable
+from aurora_mysql.util.memory_files import create_memory_file
 from tests.support.engine_world import until
 
 
 @pytest.fixture
 def minimal_python(monkeypatch: pytest.MonkeyPatch) -> None:
     """Remove what conda's builds lack."""
-    for name in ("pidfd_open", "RWF_DSYNC", "SEEK_DATA", "SEEK_HOLE"):
+    for name in ("memfd_create", "pidfd_open", "RWF_DSYNC", "SEEK_DATA", "SEEK_HOLE"):
         monkeypatch.delattr(os, name, raising=False)
     monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
 
@@ -59,6 +60,16 @@ def test_written_ranges_are_found_without_seek_data(tmp_path: Path) -> None:
     file = LocalDisk().open(tmp_path / "file", "read")
     assert (file.next_data_range(0), file.next_data_range(4)) == ((0, 4), None)
     file.close()
+
+
+@pytest.mark.usefixtures("minimal_python")
+@pytest.mark.parametrize("inheritable", [False, True])
+def test_a_memory_file_is_created_without_memfd_create(inheritable: bool) -> None:
+    with open(create_memory_file("name", inheritable=inheritable), "rb") as file:
+        assert str(Path(f"/proc/self/fd/{file.fileno()}").readlink()) == "/memfd:name (deleted)"
+        assert os.get_inheritable(file.fileno()) == inheritable
+    with pytest.raises(OSError, match="Invalid argument"):
+        create_memory_file("too long" * 100)
 
 
 def run_supervisor(path: Path, members: list[InstanceSpec], condition: Callable[[], Awaitable[None]]) -> None:

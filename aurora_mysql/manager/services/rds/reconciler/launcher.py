@@ -16,6 +16,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, ProcessInfo, process_start_time
 from aurora_mysql.cluster.supervisor.shutdown import list_processes, stop_cluster
 from aurora_mysql.manager.services.rds.reconciler.directory import find_config_path
+from aurora_mysql.util.memory_files import create_memory_file
 from aurora_mysql.util.subprocesses import module_command
 
 #: These are meant for the home cluster.
@@ -78,7 +79,7 @@ class Launcher:
         ]
         environment = {name: value for name, value in os.environ.items() if name not in _HIDDEN_VARIABLES}
         # Unlike a pipe, a file in memory stays writable after the manager has exited.
-        with open(os.memfd_create("start-errors"), "rb") as errors:
+        with open(create_memory_file("start-errors"), "rb") as errors:
             child = self._child = subprocess.Popen(
                 module_command("aurora_mysql.cluster.cli", "start", "--must-exist", *options),
                 stdin=subprocess.DEVNULL,
