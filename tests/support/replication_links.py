@@ -19,7 +19,8 @@ def _is_kind(server: Server, kind: str) -> bool:
 
 
 def read_log_position(source: Server) -> tuple[str, int]:
-    return source.query("SHOW BINARY LOG STATUS" if _is_kind(source, "newest") else "SHOW MASTER STATUS")[0][:2]
+    has_old_name = _is_kind(source, "mysql") or _is_kind(source, "mariadb") or isinstance(source, Cluster)
+    return source.query("SHOW MASTER STATUS" if has_old_name else "SHOW BINARY LOG STATUS")[0][:2]
 
 
 def start_replication(source: Server, replica: Server, *, auto_position: bool = False) -> None:

@@ -18,7 +18,7 @@ import pytest
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import ROOT
 from tests.support.mariadb import MariaDb
-from tests.support.mysql_server import MISSING, MySqlServer, find_programs
+from tests.support.mysql_server import MISSING, MISSING_84, MySql84Server, MySqlServer, find_programs
 from tests.support.peer_server import WITHOUT_SYNCS, PeerServer
 
 #: Every kind of server, as the parameters of a test.
@@ -40,6 +40,10 @@ def find_mysql_program(name: str) -> Path:
 def _find_server_program(kind: str) -> Path:
     if kind == "mysql":
         return find_mysql_program("mysqld")
+    if kind == "mysql84":
+        if not MySql84Server.available():
+            pytest.skip(MISSING_84)
+        return find_programs("8.4") / "mysqld"
     if kind == "mariadb":
         if not MariaDb.available():
             pytest.skip("not installed: mariadb-server")
@@ -64,13 +68,15 @@ class SourceServer(PeerServer):
         super().__init__(directory, options=options)
         self.name = self.kind = kind
         self._program = _find_server_program(kind)
+        #: These options can't change after the data directory is initialised.
+        self._fixed_options = [option for option in options if option.startswith("--lower-case-table-names")]
 
     @staticmethod
     def available() -> bool:
         return MySqlServer.available()
 
     def _initialise(self, arguments: list[str]) -> list[str]:
-        template = _TEMPLATES / f"{self.kind}-{self._program.stat().st_mtime_ns}"
+        template = _TEMPLATES / f"{self.kind}-{self._program.stat().st_mtime_ns}{''.join(self._fixed_options)}"
         if not template.exists():
             self._create_template(template)
         # auto.cnf has the server's UUID.
@@ -82,7 +88,7 @@ class SourceServer(PeerServer):
         _TEMPLATES.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=_TEMPLATES) as directory:
             data = Path(directory) / "data"
-            arguments = _build_arguments(data)
+            arguments = [*_build_arguments(data), *self._fixed_options]
             if self.kind == "mariadb":
                 command = ["mariadb-install-db", *arguments, *_MARIADB_STORAGE, "--skip-test-db"]
             else:
@@ -149,7 +155,7 @@ def _build_arguments(data: Path) -> list[str]:
 
 @contextmanager
 def run_source(kind: str, directory: Path, *options: str) -> Iterator[SourceServer]:
-    """Run a "mysql", "newest" or "mariadb" server in `directory`, or skip the test. `options` override the defaults."""
+    """Run a "mysql", "mysql84", "newest" or "mariadb" server, or skip the test. `options` override the defaults."""
     with closing(SourceServer(kind, directory.absolute(), *options)) as server:
         server.start()
         yield server
