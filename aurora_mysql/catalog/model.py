@@ -14,6 +14,7 @@ from functools import cached_property
 from typing import Any
 
 from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS, MYSQL_80, EngineVersion
 from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTrigger
 from aurora_mysql.catalog.stored_programs import Event, Routine, Trigger
@@ -372,6 +373,14 @@ class Catalog:
     objects: Mapping[tuple[str, str, str], PostgresqlObject] = field(default_factory=dict)
     #: The tables that open transactions have created or altered, by id (see `engine/schema_draft.py`).
     drafts: Mapping[int, Table] = field(default_factory=dict)
+    #: The stored form of `engine_version`.
+    major_version: str = MYSQL_80.major
+    #: Only a cluster's first commit sets this.
+    lower_case_table_names: bool = False
+
+    @property
+    def engine_version(self) -> EngineVersion:
+        return ENGINE_VERSIONS[self.major_version]
 
     def routine(self, database: str, kind: str, name: str) -> Routine | None:
         return self.routines.get((database, kind, name.lower()))
@@ -420,6 +429,10 @@ class Catalog:
                     del fields[name][key]
         if delta.next_table_id is not None:
             fields["next_table_id"] = max(self.next_table_id, delta.next_table_id)
+        if delta.major_version is not None:
+            fields["major_version"] = delta.major_version
+        if delta.lower_case_table_names:
+            fields["lower_case_table_names"] = True
         after = dataclasses.replace(self, **fields)
         after._inherit_caches(self, delta)
         return after
@@ -444,14 +457,14 @@ class Catalog:
             new_cache["referencing"] = old_cache["referencing"]
 
     def inverse(self, delta: CatalogDelta) -> CatalogDelta:
-        """Return the delta that undoes `delta`. The version and the next table id are not restored."""
+        """Return the delta that undoes `delta`. It restores only the fields in `DELTA_KINDS`."""
         kinds: dict[str, Any] = {}
         for name in DELTA_KINDS:
             kinds[name] = {key: getattr(self, name).get(key) for key in getattr(delta, name)}
         return CatalogDelta(**kinds)
 
     def difference(self, other: Catalog) -> CatalogDelta:
-        """Return the delta that turns this catalog into `other`, except for the version and the next table id."""
+        """Return the delta that gives this catalog the values that `other` has for the fields in `DELTA_KINDS`."""
         kinds: dict[str, Any] = {}
         for name in DELTA_KINDS:
             current, target = getattr(self, name), getattr(other, name)
@@ -475,6 +488,14 @@ class CatalogDelta:
     events: Mapping[tuple[str, str], Event | None] = field(default_factory=dict)
     objects: Mapping[tuple[str, str, str], PostgresqlObject | None] = field(default_factory=dict)
     drafts: Mapping[int, Table | None] = field(default_factory=dict)
+    major_version: str | None = None
+    lower_case_table_names: bool = False
+
+    @classmethod
+    def for_new_cluster(cls, engine_version: EngineVersion, *, lower_case_table_names: bool) -> CatalogDelta:
+        """Return the delta that stores a new cluster's choices. It omits the defaults, so that 0.5 can read those."""
+        major_version = None if engine_version == MYSQL_80 else engine_version.major
+        return cls(major_version=major_version, lower_case_table_names=lower_case_table_names)
 
     @property
     def defined_tables(self) -> list[Table]:

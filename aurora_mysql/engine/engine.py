@@ -453,7 +453,7 @@ class Engine:
             elif current.auto_increment > table.auto_increment:
                 self.auto_increment.apply_table_option(current)
         self.row_store.change_schema(commit, replaced)
-        if delta.globals and self.on_persisted is not None:
+        if (delta.globals or delta.major_version or delta.lower_case_table_names) and self.on_persisted is not None:
             self.on_persisted(delta.globals)
 
     # --- files -----------------------------------------------------------------------------------------------

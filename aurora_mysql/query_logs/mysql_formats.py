@@ -12,7 +12,6 @@ from aurora_mysql.errors import ER
 from aurora_mysql.query_logs.escaping import encode_entry, escape_line, escape_name, indent_lines
 from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.statistics.connection_events import CONNECT, DISCONNECT, INIT_DB, ConnectionEvent
-from aurora_mysql.sql.context.variables.variable_definitions import SERVER_VERSION
 
 #: A statement that starts like this would pass for a header line of the slow log.
 _LIKE_HEADER = re.compile(r"#|use |SET (?:timestamp|insert_id|last_insert_id)|Tcp |Time\s|.*Version", re.IGNORECASE)
@@ -20,10 +19,10 @@ _MAX_HEADER_CHARS = 1024
 _ACCESS_DENIED = (ER.DBACCESS_DENIED_ERROR, ER.ACCESS_DENIED_ERROR, ER.ACCOUNT_HAS_BEEN_LOCKED)
 
 
-def _format_banner(port: int) -> bytes:
+def _format_banner(port: int, server_version: str) -> bytes:
     """Return the lines that start a file. Log parsers recognize the first one by "/" and "mysqld, Version"."""
     return (
-        f"/aurora-mysql/mysqld, Version: {SERVER_VERSION} (aurora-mysql {__version__}). started with:\n"
+        f"/aurora-mysql/mysqld, Version: {server_version} (aurora-mysql {__version__}). started with:\n"
         f"Tcp port: {port}  Unix socket: (null)\n"
         "Time                 Id Command    Argument\n"
     ).encode()
@@ -47,8 +46,8 @@ def count_rows_examined(record: StatementRecord) -> int:
 class SlowFormat:
     """Formats the entries of the slow log. Each entry names its database, so that it can be read on its own."""
 
-    def __init__(self, port: int) -> None:
-        self.banner = _format_banner(port)
+    def __init__(self, port: int, server_version: str) -> None:
+        self.banner = _format_banner(port, server_version)
 
     def format(self, records: Iterable[StatementRecord]) -> Iterator[bytes]:
         for record in records:
@@ -80,8 +79,8 @@ def _format_host(host: str) -> str:
 class GeneralFormat:
     """Formats the entries of the general log, one line each."""
 
-    def __init__(self, port: int) -> None:
-        self.banner = _format_banner(port)
+    def __init__(self, port: int, server_version: str) -> None:
+        self.banner = _format_banner(port, server_version)
 
     def format(self, items: Iterable[StatementRecord | ConnectionEvent]) -> Iterator[bytes]:
         for item in items:

@@ -64,11 +64,12 @@ class QueryLogs:
         self._client = CloudWatchClient(
             options.cluster_name, server_id, region=options.region, endpoint=options.endpoint
         )
+        server_version = services.variables.global_value("version")
         self._audit_format = AuditFormat(server_id)
         formats: dict[str, LogFormat] = {
             AUDIT: self._audit_format,
-            SLOW: SlowFormat(port),
-            GENERAL: GeneralFormat(port),
+            SLOW: SlowFormat(port, server_version),
+            GENERAL: GeneralFormat(port, server_version),
         }
         self.logs: dict[str, QueuedLog] = {}
         self.exports: dict[str, LogExport] = {}

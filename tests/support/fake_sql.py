@@ -17,6 +17,7 @@ from typing import Any
 import uvloop
 
 from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.catalog.passwords import native_auth_string, sha2_auth_string
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.server import SqlServer
@@ -83,6 +84,7 @@ class FakeCluster:
 
 @dataclass
 class FakeServices:
+    engine_version: EngineVersion = MYSQL_80
     processes: ProcessList = field(default_factory=ProcessList)
     status: StatusCounters = field(default_factory=StatusCounters)
     times: StatementTimes = field(default_factory=StatementTimes)

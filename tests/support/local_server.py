@@ -74,8 +74,8 @@ def generate_login_key() -> bytes:
 
 
 @contextmanager
-def run_local_server(path: Path) -> Iterator[LocalServer]:
-    """Run a server on its own thread for the duration of the block."""
+def run_local_server(path: Path, **choices: Any) -> Iterator[LocalServer]:
+    """Run a server on its own thread for the duration of the block. `choices` go to `open_session`."""
     ensure_secret_file(path / LOGIN_KEY_FILE, generate_login_key)
     started: Future[LocalServer] = Future()
     stop = threading.Event()
@@ -93,7 +93,7 @@ def run_local_server(path: Path) -> Iterator[LocalServer]:
         await server.stop(0.2)
 
     with ThreadPoolExecutor(1) as pool:
-        serving = pool.submit(with_session, path / "engine", serve)
+        serving = pool.submit(with_session, path / "engine", serve, **choices)
         serving.add_done_callback(lambda done: started.done() or started.set_exception(done.exception()))
         try:
             yield started.result(60)

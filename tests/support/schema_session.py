@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
@@ -127,7 +128,9 @@ class SchemaSession:
         return [tuple(r[:width]) for r in result.rows]
 
 
-async def open_session(path: Path) -> SchemaSession:
+async def open_session(
+    path: Path, *, engine_version: str = "8.0", lower_case_table_names: bool = False
+) -> SchemaSession:
     """Return a session on a fresh engine that has the database ``d``. The caller closes the engine."""
     options = EngineOptions(memory_limit_bytes=256 << 20, core_threads=2)
     engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
@@ -135,6 +138,11 @@ async def open_session(path: Path) -> SchemaSession:
     volume.log = engine.become_writer(volume)
     session = SchemaSession(engine, volume)
     try:
+        choices = CatalogDelta.for_new_cluster(
+            ENGINE_VERSIONS[engine_version], lower_case_table_names=lower_case_table_names
+        )
+        if choices != CatalogDelta():
+            await engine.schema.commit(session.ctx, choices, ())
         grant = Grant("admin", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
         delta = CatalogDelta(users={("admin", "%"): User("admin")}, grants={("admin", "%", "", ""): grant})
         await engine.schema.commit(session.ctx, delta, ())
@@ -145,11 +153,11 @@ async def open_session(path: Path) -> SchemaSession:
     return session
 
 
-def with_session(path: Path, work: Any) -> Any:
-    """Run ``await work(session)`` on a fresh engine that has the database ``d``."""
+def with_session(path: Path, work: Any, **choices: Any) -> Any:
+    """Run ``await work(session)`` on a fresh engine that has the database ``d``. `choices` go to `open_session`."""
 
     async def main() -> Any:
-        session = await open_session(path)
+        session = await open_session(path, **choices)
         try:
             return await work(session)
         finally:

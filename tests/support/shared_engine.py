@@ -14,9 +14,10 @@ from tests.support.schema_session import SchemaSession, open_session
 
 
 class _SharedEngine:
-    def __init__(self) -> None:
+    def __init__(self, choices: dict[str, Any]) -> None:
+        self.choices = choices
         self._directory, self.runner = tempfile.TemporaryDirectory(prefix="engine-"), asyncio.Runner()
-        first = self.runner.run(open_session(Path(self._directory.name)))
+        first = self.runner.run(open_session(Path(self._directory.name), **choices))
         self._engine, self._volume, self._accounts = first.engine, first.volume, self._list_accounts(first)
 
     @staticmethod
@@ -45,9 +46,11 @@ class _SharedEngine:
 _engines: list[_SharedEngine] = []
 
 
-def with_shared_session(work: Any) -> Any:
-    """Run ``await work(session)`` in a new session that has the empty database ``d``."""
-    engine = _engines.pop() if _engines else _SharedEngine()
+def with_shared_session(work: Any, **choices: Any) -> Any:
+    """Run ``await work(session)`` in a new session with the empty database ``d``. `choices` go to `open_session`."""
+    if _engines and _engines[-1].choices != choices:
+        close_shared_engine()
+    engine = _engines.pop() if _engines else _SharedEngine(choices)
     is_reusable = False
     try:
         result = engine.runner.run(work(engine.new_session()))

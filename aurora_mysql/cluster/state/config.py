@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION
 from aurora_mysql.cluster.state import config_text_rules as rules
 from aurora_mysql.cluster.state.config_declarations import Heirs, Kind, Setting, collect_settings
 from aurora_mysql.cluster.state.config_sections import (
@@ -86,6 +87,17 @@ class ClusterConfig:
     """The cluster's name, which is fixed when the cluster is created."""
     data_dir: Path = CLUSTER.add(Path("data"), kind=Kind.PATH, is_restored=False)  # noqa: RUF009
     """The data directory. A relative path starts at the working directory."""
+    engine_version: str = CLUSTER.add(
+        DEFAULT_ENGINE_VERSION.major,
+        normalize=rules.normalize_engine_version,
+        check=rules.check_engine_version,
+        is_restored=False,
+    )
+    """The MySQL version of a new cluster: "8.0" or "8.4". An existing cluster keeps its version until you run
+    `aurora-mysql engine-version`."""
+    lower_case_table_names: int = CLUSTER.add(0, between=(0, 1), is_restored=False)
+    """With 1, a new cluster stores the names of databases and tables in lower case, and accepts them in any case. The
+    value is fixed when the cluster is created."""
     readers: int = CLUSTER.add(2, between=(0, MAX_READERS))
     """The number of readers. The next start adds or removes readers to match it."""
     log_level: str = CLUSTER.add(

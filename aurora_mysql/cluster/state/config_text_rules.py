@@ -6,6 +6,7 @@ import ipaddress
 import os
 import re
 
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS, find_engine_version
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.sql.context.variables.log_variables import (
@@ -72,3 +73,13 @@ def check_cluster_network(text: str) -> None:
         raise ConfigError(
             f"[manager] cluster_network is {text}; it must be a /16 to /28 of unicast addresses outside 127.0.0.0/16"
         )
+
+
+def normalize_engine_version(name: str) -> str:
+    version = find_engine_version(name)
+    return name if version is None else version.major
+
+
+def check_engine_version(name: str) -> None:
+    if name not in ENGINE_VERSIONS:
+        raise ConfigError(f"the engine version is {name!r}; it must be {' or '.join(ENGINE_VERSIONS)}")

@@ -7,7 +7,6 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 
-from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.binlog.commands import COM_BINLOG_DUMP, DUMP_NON_BLOCKING, GtidDump, PositionDump
 from aurora_mysql.binlog.encoder import encode_format_description, encode_heartbeat, encode_rotate, frame_event
 from aurora_mysql.binlog.events import (
@@ -58,6 +57,7 @@ class Dump:
         self._request = _decode_request(command)
         self._uuid, self._server_id = store.state.progress.cluster_id, variables.global_value("server_id")
         self._is_anonymous = variables.global_value("gtid_mode") == "OFF"
+        self._server_version = variables.global_value("version")
         self._heartbeat_s = _get_heartbeat_s(ctx)
         #: The GTIDs that the client has, and whether the current transaction is one of them.
         self._known = self._request.gtids if isinstance(self._request, GtidDump) else None
@@ -133,7 +133,7 @@ class Dump:
             async with aclosing(FileReader(self._store, file).read()) as chunks:
                 description, previous_gtids, *_ = await anext(chunks)
             return [self._build_rotate(file, FIRST_POSITION, checksum=checksum), description, previous_gtids]
-        body, time_s = encode_format_description(MYSQL_VERSION), file.created_us // 1_000_000
+        body, time_s = encode_format_description(self._server_version), file.created_us // 1_000_000
         description = frame_event(EventType.FORMAT_DESCRIPTION, body, time_s, self._server_id, 0)
         return [self._build_rotate(file, position, checksum=checksum), description]
 

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import zstandard
 
-from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.binlog import encoder as bodies
 from aurora_mysql.binlog.events import FILE_MAGIC, IGNORABLE, EventType
 from aurora_mysql.binlog.gtid import GtidSet, pack_uuid
@@ -22,7 +21,6 @@ from aurora_mysql.replication.source.transactions import BEGIN, COMMIT, Transact
 
 #: Chunks are passed on as soon as they cover this much of the log, which bounds the size of their commit.
 _OUTPUT_BYTES = 2 << 20
-_VERSION_NUMBER = int("{}{:0>2}{:0>2}".format(*MYSQL_VERSION.split(".")))
 
 
 class LogEncoder:
@@ -40,7 +38,10 @@ class LogEncoder:
         self._uuid, self._lsn, next_gtid, file_number, offset = progress
         file = self._file = file or LogFile(file_number, 0, 0, 0)
         file_start = file.start_offset, file.first_gtid
-        self._log = EventWriter(pack_uuid(self._uuid), _VERSION_NUMBER, (offset, next_gtid), file_start, BEGIN, COMMIT)
+        self._version = catalog.engine_version
+        self._log = EventWriter(
+            pack_uuid(self._uuid), self._version.number, (offset, next_gtid), file_start, BEGIN, COMMIT
+        )
         self._transactions = TransactionWriter(
             catalog, self._log, directory, partial(self._compress_chunks, takes_last=False)
         )
@@ -74,7 +75,7 @@ class LogEncoder:
         self._file = file._replace(start_offset=log.offset)
         self._new_files.append(self._file)
         log.start_file(FILE_MAGIC)
-        description = bodies.encode_format_description(MYSQL_VERSION)
+        description = bodies.encode_format_description(self._version.server_version)
         previous = bodies.encode_previous_gtids(GtidSet.parse(format_gtids(self._uuid, log.next_gtid)))
         log.add_event((EventType.FORMAT_DESCRIPTION, description, 0), now_us, server_id)
         log.add_event((EventType.PREVIOUS_GTIDS, previous, IGNORABLE), now_us, server_id)

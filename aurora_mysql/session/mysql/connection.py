@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Protocol, cast
 
-from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.core._native import Session
 from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.errors import ER, MySQLError, mysql_error
@@ -136,7 +135,8 @@ class Connection(PacketChannel):
         self.scramble = new_scramble()
         capabilities = SERVER_CAPABILITIES | (CLIENT_SSL if self.server.tls_context is not None else 0)
         plugin = self.server.settings.default_authentication_plugin
-        self.send(server_packets.greeting(MYSQL_VERSION, self.connection_id, self.scramble, capabilities, plugin))
+        version = self.server.services.engine_version.server_version
+        self.send(server_packets.greeting(version, self.connection_id, self.scramble, capabilities, plugin))
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self.phase == Phase.CLOSED and self.handler is None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from aurora_mysql.binlog.gtid import GtidSet
+from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.engine.transaction.cardinality import Cardinalities
@@ -234,3 +235,7 @@ class InstanceServices:
             self.statements.subscribe_batched(self.digests.add)
         else:
             self.statements.unsubscribe_batched(self.digests.add)
+
+    @property
+    def engine_version(self) -> EngineVersion:
+        return self.engine.catalog.engine_version

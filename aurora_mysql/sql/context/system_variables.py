@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
-from aurora_mysql.catalog.model import VariableValue
+from aurora_mysql.catalog.model import Catalog, VariableValue
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.cluster_view import ClusterView
@@ -82,6 +82,9 @@ class SystemVariables:
         self._forwards_by_default = False
         self._watchers: list[Callable[[], None]] = []
         self._persisted: Mapping[str, VariableValue] = {}
+        #: The catalog that `_persisted` and `_properties` come from.
+        self._catalog: Catalog | None = None
+        self._properties = _list_properties(Catalog())
         #: Cached (version, values) that new sessions inherit.
         self._inherited: tuple[int, dict[str, VariableValue]] = -1, {}
         self._computed: dict[str, Callable[[], Value]] = {
@@ -170,7 +173,7 @@ class SystemVariables:
         self._handle_global_change()
 
     def _handle_global_change(self) -> None:
-        self._globals.update(self._forced)
+        self._globals.update({**self._forced, **self._properties})
         self._engine.native.take_back_all()
         self.version += 1
         self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
@@ -178,8 +181,16 @@ class SystemVariables:
             callback()
 
     def _load_persisted(self) -> None:
-        """Apply the values that SET PERSIST has stored in the catalog since the last call."""
-        persisted = self._engine.catalog.globals
+        """Apply the values that the catalog has received since the last call, mostly from SET PERSIST."""
+        catalog = self._engine.catalog
+        if catalog is self._catalog:
+            return
+        self._catalog = catalog
+        if (properties := _list_properties(catalog)) != self._properties:
+            self._properties = properties
+            self._globals.update(properties)
+            self.version += 1
+        persisted = catalog.globals
         if persisted is self._persisted:
             return
         for name, value in persisted.items():
@@ -213,7 +224,7 @@ class SystemVariables:
 
     def global_value(self, name: str) -> Value:
         """Return the value of a global variable, which must exist."""
-        if self._engine.catalog.globals is not self._persisted:
+        if self._engine.catalog is not self._catalog:
             self._load_persisted()
         return self._globals[name]
 
@@ -383,6 +394,17 @@ class SystemVariables:
             actual = self._value(name, ctx, scope)
         if not set(split_list(str(value).lower())) <= set(split_list(str(actual).lower())):
             ctx.warn("Warning", ER.NOT_SUPPORTED_YET, f"The variable '{name}' has no effect in aurora-mysql")
+
+
+def _list_properties(catalog: Catalog) -> dict[str, Value]:
+    """Return the variables that describe the cluster's data, and that no setting or parameter overrides."""
+    version = catalog.engine_version
+    return {
+        "version": version.server_version,
+        "innodb_version": version.server_version,
+        "aurora_version": version.aurora_version,
+        "lower_case_table_names": int(catalog.lower_case_table_names),
+    }
 
 
 def _merge_switches(text: str, current: str, default: str, warn: Warn) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from functools import cache
 
-from aurora_mysql import AURORA_VERSION
+from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.tables.clusters import ClusterAttributes
@@ -16,7 +16,7 @@ from aurora_mysql.util.postgresql_programs import VERSIONS, find_postgresql
 
 MYSQL, POSTGRESQL = ENGINES = "aurora-mysql", "aurora-postgresql"
 DEFAULT_PORTS = {MYSQL: 3306, POSTGRESQL: 5432}
-MYSQL_VERSION, MYSQL_FAMILY = f"8.0.mysql_aurora.{AURORA_VERSION}", "aurora-mysql8.0"
+MYSQL_VERSION, MYSQL_FAMILY = MYSQL_80.api_name, MYSQL_80.family
 #: The families of parameter groups.
 FAMILIES = (MYSQL_FAMILY, *(f"{POSTGRESQL}{major}" for major in sorted(VERSIONS)))
 _VERSION_PATTERNS = {

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Literal
 
-from aurora_mysql import AURORA_VERSION, __version__
+from aurora_mysql import __version__
+from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION
 from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE, VariableFields
 from aurora_mysql.sql.context.variables.read_only_variables import FIXED
@@ -15,7 +16,6 @@ from aurora_mysql.sql.context.variables.tls_policy import OFFERED
 
 Scope = Literal["global", "session", "both"]
 
-SERVER_VERSION = "8.0.39"
 #: The variable that turns write forwarding on, and says how fresh the reads of a reader must be.
 READ_CONSISTENCY = "aurora_replica_read_consistency"
 #: The variables that keep clients from writing or connecting.
@@ -109,11 +109,11 @@ VARIABLES: dict[str, Variable] = {
     "binlog_expire_logs_seconds": _number(APPLIED, 30 * 86_400, 0, 2**32 - 1, "global"),
     "max_binlog_size": _number(APPLIED, 128 << 20, 4096, 1 << 30, "global"),
     # identity
-    "version": _fixed(SERVER_VERSION),
+    "version": _fixed(DEFAULT_ENGINE_VERSION.server_version),
     "version_comment": _fixed(f"aurora-mysql {__version__}"),
     "version_compile_machine": _fixed("x86_64"),
     "version_compile_os": _fixed("Linux"),
-    "aurora_version": _fixed(AURORA_VERSION),
+    "aurora_version": _fixed(DEFAULT_ENGINE_VERSION.aurora_version),
     "protocol_version": _fixed(10),
     "license": _fixed("Apache-2.0"),
     "lower_case_file_system": _fixed(False),
@@ -130,7 +130,7 @@ VARIABLES: dict[str, Variable] = {
     "character_set_system": _fixed("utf8mb3"),
     "character_sets_dir": _fixed(""),
     "innodb_page_size": _fixed(16384),
-    "innodb_version": _fixed(SERVER_VERSION),
+    "innodb_version": _fixed(DEFAULT_ENGINE_VERSION.server_version),
     "explicit_defaults_for_timestamp": Variable(APPLIED, True),
     "default_authentication_plugin": _fixed("caching_sha2_password"),
     "report_host": _fixed(""),
