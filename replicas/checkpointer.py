@@ -171,7 +171,10 @@ class Checkpointer:
         upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
         async with self._pinning(upload) as names:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
-            new = Checkpoint(lsn, frozen.size_bytes, now_us, store.cluster_id, names, time_us, root=root_id)
+            formats = store.formats.read().required
+            new = Checkpoint(
+                lsn, frozen.size_bytes, now_us, store.cluster_id, names, time_us, root=root_id, formats=formats
+            )
             base = await asyncio.to_thread(store.find_base, self._file.base_lsn)
             changed = range(len(names)) if base is None else await asyncio.to_thread(list_changed_chunks, new, base)
             is_proved = base is None or await asyncio.to_thread(self._should_prove_now, new, base, needs_proof)

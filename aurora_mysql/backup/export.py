@@ -15,6 +15,7 @@ from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
 from aurora_mysql.storage.chunks.store import ChunkStore
+from aurora_mysql.util.formats import Format
 
 MANIFEST_FILE = "manifest.json"
 
@@ -77,8 +78,12 @@ def import_snapshot(
 
     Raises:
         StorageError: if the export is unreadable, a chunk fails verification, or the name is taken.
+        ConfigError: if the cluster has yet to turn on a format of the snapshot.
     """
     snapshot, source = open_export(directory)
+    for needed in Format:
+        if needed in snapshot.formats:
+            store.formats.require(needed, "this snapshot")
     if snapshot.root and snapshot.root not in keyrings.root_ids():
         keyrings.add(Keyrings([directory]).newest(snapshot.root))
     return store.import_snapshot(snapshot, source, name or snapshot.name, progress)

@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats, Formats
 from aurora_mysql.util.system_memory import memory_bytes
 
 #: By default, uncommitted rows may take this part of the memory. The others go to disk.
 _DEFAULT_UNCOMMITTED_BYTES = memory_bytes() // 64
+_ALL_FORMATS = FixedFormats(READABLE_FORMATS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,7 @@ class EngineOptions:
         metadata_wait_timeout_s: default of lock_wait_timeout.
         commit_timeout_s: how long a commit waits for the write quorum before the client gets an error.
         root_key: the key for DuckDB's files in an encrypted cluster.
+        formats: tells which new formats may be written.
     """
 
     duckdb_threads: int = 2
@@ -62,6 +65,7 @@ class EngineOptions:
     metadata_wait_timeout_s: float = 31_536_000.0
     commit_timeout_s: float = 10.0
     root_key: RootKey | None = None
+    formats: Formats = _ALL_FORMATS
 
     @property
     def uncommitted_limit_bytes(self) -> int:

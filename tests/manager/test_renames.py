@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import tomllib
 from contextlib import closing
 
@@ -98,5 +99,8 @@ def test_requests_reach_the_process_of_a_renamed_instance(site):
 def test_only_processes_of_an_earlier_release_restart_for_a_rename(site):
     assert can_rename_running(site.directory)
     path = site.directory.run / f"{ROUTER}.json"
-    path.write_text(path.read_text().replace(', "follows_identity": true', ""))
-    assert not can_rename_running(site.directory)
+    process = json.loads(path.read_text())
+    for key, can_rename in (("version", True), ("follows_identity", False)):  # releases 0.5 and 0.4
+        del process[key]
+        path.write_text(json.dumps(process))
+        assert can_rename_running(site.directory) == can_rename

@@ -36,6 +36,7 @@ from aurora_mysql.storage.chunks.store import ChunkScrubStats
 from aurora_mysql.storage.quorum.layout import VolumeOptions, default_layout
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import Volume, create_volume
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
 from tests.support.faulty_bucket import KINDS, REFUSED, TIMED_OUT, FaultyBucket
 
 CLUSTER_ID, BACKEND = "c", ChunkBackend("s3://bucket/path")
@@ -133,7 +134,7 @@ class Cluster:
             backend=BACKEND,
             retention=Retention(self.window_s),
             is_foreign=partial(is_foreign_checkpoint, self.reader),
-            is_upgraded=lambda: True,
+            formats=FixedFormats(READABLE_FORMATS),
         )
         self.backup = ContinuousBackup(self.store, self.reader, lambda: volume.vdl, OPTIONS, clock=self.clock.monotonic)
         self._open_file()

@@ -28,6 +28,7 @@ from aurora_mysql.storage.chunks.store import to_object_key
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.remote.locator import Locator
 from aurora_mysql.storage.volume.volume import create_volume
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
 from tests.simulation.backups import CLUSTER_ID, DAY_S, Clock
 from tests.support.block_files import publish
 from tests.support.faulty_bucket import PAGE_NAMES, FaultyBucket
@@ -94,7 +95,7 @@ class LargeDatabase:
         self.file.record_checkpoint(1)
 
     def _open(self) -> None:
-        options = {"backend": self._backend, "retention": Retention(DAY_S), "is_upgraded": lambda: True}
+        options = {"backend": self._backend, "retention": Retention(DAY_S), "formats": FixedFormats(READABLE_FORMATS)}
         self.store = CheckpointStore(self._root / "volume", CLUSTER_ID, **options)
         self.file = BlockFile(self._root / "file", None, ChunkFetcher(self.store))
 

@@ -49,6 +49,7 @@ class Fleet:
         self._tasks = (
             asyncio.create_task(self._run(), name="fleet"),
             asyncio.create_task(state.watch_disk_space()),
+            asyncio.create_task(state.watch_processes()),
             asyncio.create_task(state.etcd.run(), name="etcd-monitor"),
         )
 

@@ -13,6 +13,7 @@ from aurora_mysql.cluster.process.instance_rpc import CheckpointResult
 from aurora_mysql.cluster.process.methods import method, strict_method
 from aurora_mysql.cluster.state.custom_endpoints import ForwardedEndpoint
 from aurora_mysql.network.roster import RosterDocument
+from aurora_mysql.util.formats import StoredFormats
 
 #: The term and the machine of a `LeaderTerm`, which arrive as a list.
 TermFields = tuple[int, str]
@@ -26,6 +27,7 @@ class JoinRequest(TypedDict):
         key: its public key.
         cluster: the cluster's name in its configuration.
         versions: the protocol versions that it speaks.
+        formats: the formats that it can read.
     """
 
     secret: str
@@ -33,6 +35,7 @@ class JoinRequest(TypedDict):
     port: int
     cluster: str
     versions: Sequence[int]
+    formats: NotRequired[Sequence[str]]
     address: str
     name: str
     zone: str
@@ -49,6 +52,7 @@ class JoinResponse(TypedDict):
     medium: str
     root_key_id: str
     files: dict[str, str]
+    formats: NotRequired[StoredFormats]
 
 
 class GatewayRoutes(TypedDict, total=False):

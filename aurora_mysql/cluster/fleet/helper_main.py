@@ -19,7 +19,6 @@ from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import set_up_logging
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.running_formats import find_local_format
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.io.disk import LOCAL_DISK
@@ -56,7 +55,7 @@ def main() -> int:
         else:
             sys.setswitchinterval(_SWITCH_INTERVAL_S)
             copies = CopyService(directory.root, LOCAL_DISK, THREADS, LeaseRecord(node_dir.directory / "lease"))
-            connection_factory = partial(StorageHandler, directory.root, copies, partial(find_local_format, directory))
+            connection_factory = partial(StorageHandler, directory.root, copies)
             StorageServer(node_dir, connection_factory, copies.writer_idle_s, config.machine_silence_s).serve()
     except (AuroraError, OSError) as error:
         log.error("%s", error)

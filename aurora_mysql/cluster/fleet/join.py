@@ -33,6 +33,7 @@ from aurora_mysql.network.roster import PORTS, ZONES, Machine, Roster, check_nam
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util.addresses import format_endpoint
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.formats import READABLE_FORMATS, FormatState, find_oldest_release
 
 DEFAULT_REGION = "main"
 #: A token carries its gateway's IP address or, with the second prefix, its host name.
@@ -152,6 +153,7 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
                 "port": config.machine_port,
                 "cluster": config.name,
                 "versions": PROTOCOL_VERSIONS,
+                "formats": sorted(READABLE_FORMATS),
                 "address": own.address,
                 "name": own.name,
                 "zone": own.zone,
@@ -177,6 +179,7 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
     medium = ChunkBackend.from_json(answer["medium"])
     state = ClusterState(answer["cluster_id"], config.name, medium=medium, root_key_id=answer["root_key_id"])
     state.machine = state.instance_prefix = answer["name"]
+    state.formats = FormatState.from_json(answer.get("formats", {}), "the cluster")
     directory.save(state)
     return state
 
@@ -193,6 +196,8 @@ def enroll_machine(
         raise ConfigError(f"it is named {state.name!r}, the configuration is for {request['cluster']!r}")
     if not set(request["versions"]) & set(PROTOCOL_VERSIONS):
         raise ConfigError("it runs an incompatible release")
+    if missing := state.formats.required.difference(request.get("formats", ())):
+        raise ConfigError(f"it needs release {find_oldest_release(missing)} or later on the joining machine")
     taken = {roster.founder, *(machine.name for machine in roster.machines)}
     numbered = (f"machine-{number}" for number in range(2, len(taken) + 3))
     name, zone, region, address = request["name"], request["zone"], request["region"], request["address"]
@@ -221,5 +226,6 @@ def build_join_response(
         "cluster_id": state.cluster_id,
         "medium": state.medium.to_json(),
         "root_key_id": state.root_key_id,
+        "formats": state.formats.to_json(),
         "files": {str(path.relative_to(directory.root)): path.read_text() for path in paths},
     }

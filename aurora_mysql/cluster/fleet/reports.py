@@ -8,9 +8,11 @@ from dataclasses import dataclass
 from typing import Any, NotRequired, TypedDict
 
 from aurora_mysql.cluster.members.failover import Candidate
-from aurora_mysql.cluster.process.status_document import InstanceStatus
+from aurora_mysql.cluster.process.status_document import InstanceStatus, ProcessStatus
+from aurora_mysql.cluster.state.format_activation import MachineFormats
 from aurora_mysql.network.roster import RosterDocument
 from aurora_mysql.storage.quorum.membership import LayoutDocument
+from aurora_mysql.util.formats import FormatState
 
 
 class _TermDocument(TypedDict):
@@ -46,6 +48,10 @@ class ReportDocument(TypedDict, total=False):
     link_targets: Sequence[str]
     checkpoint_rank: int
     quarantined: Sequence[str]
+    processes: Sequence[ProcessStatus]
+    readable_formats: Sequence[str]
+    required_formats: Sequence[str]
+    active_formats: Sequence[str]
     roster: RosterDocument
 
 
@@ -75,6 +81,8 @@ class Report:
         link_targets: its instances that accept links from routers and forwarding readers.
         checkpoint_rank: that of the instance that would take its checkpoint; 0 without one, or in an earlier release.
         quarantined: the statements that have recently aborted an instance (see quarantine.py).
+        processes: its processes and their releases.
+        readable_formats, required_formats, active_formats: see state/format_activation.py.
     """
 
     version: tuple[int, int, int]
@@ -93,6 +101,15 @@ class Report:
     link_targets: tuple[str, ...] = ()
     checkpoint_rank: int = 0
     quarantined: tuple[str, ...] = ()
+    processes: tuple[ProcessStatus, ...] = ()
+    readable_formats: tuple[str, ...] = ()
+    required_formats: tuple[str, ...] = ()
+    active_formats: tuple[str, ...] = ()
+
+    @property
+    def formats(self) -> MachineFormats:
+        stored = FormatState(frozenset(self.required_formats), frozenset(self.active_formats))
+        return MachineFormats(frozenset(self.readable_formats), stored)
 
     @property
     def readers(self) -> list[str]:
@@ -129,6 +146,10 @@ class Report:
             "link_targets": self.link_targets,
             "checkpoint_rank": self.checkpoint_rank,
             "quarantined": self.quarantined,
+            "processes": self.processes,
+            "readable_formats": self.readable_formats,
+            "required_formats": self.required_formats,
+            "active_formats": self.active_formats,
         }
 
     @classmethod

@@ -17,6 +17,9 @@ from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, Report
 from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError, TermStore
 from aurora_mysql.cluster.members.group import InstanceGroup
+from aurora_mysql.cluster.process.status import list_process_statuses
+from aurora_mysql.cluster.process.status_document import ProcessStatus
+from aurora_mysql.cluster.state.format_activation import MachineFormats, find_readable
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import Roster
@@ -32,6 +35,7 @@ log = logging.getLogger(__name__)
 
 _CLAIM_FILE = "claim.json"
 _DISK_CHECK_INTERVAL_S = 1.0
+_PROCESS_CHECK_INTERVAL_S = 1.0
 
 
 def read_claim(node_dir: NodeDirectory) -> LeaderTerm:
@@ -74,6 +78,8 @@ class FleetState:
         self._problems = ProblemLog(log)
         self.is_removed = False
         self._has_space = True
+        self._processes: tuple[ProcessStatus, ...] = ()
+        self._readable_formats: tuple[str, ...] = ()
         self._last_check_s = self._awake_since_s = time.monotonic()
 
     async def watch_disk_space(self) -> None:
@@ -87,6 +93,26 @@ class FleetState:
                     "disk", logging.WARNING, "failed to check free space in the data directory: %s", error
                 )
             await asyncio.sleep(_DISK_CHECK_INTERVAL_S)
+
+    async def watch_processes(self) -> None:
+        """Keep the report's `processes` and `readable_formats` up to date, until cancelled."""
+        while True:
+            try:
+                await asyncio.to_thread(self._read_processes)
+            except (OSError, StorageError) as error:
+                self._readable_formats = ()
+                self._problems.report("processes", logging.WARNING, "failed to list the processes: %s", error)
+            await asyncio.sleep(_PROCESS_CHECK_INTERVAL_S)
+
+    def _read_processes(self) -> None:
+        self._processes = tuple(list_process_statuses(self._directory))
+        self._readable_formats = tuple(find_readable(self._directory))
+
+    def list_other_formats(self) -> list[MachineFormats]:
+        """Return the formats of every other machine. One with another roster may know a machine that has joined."""
+        view = self.view()
+        known = {name: one.formats for name, one in view.reports.items() if one.version == view.roster.version}
+        return [known.get(one.name, MachineFormats()) for one in view.roster.machines if one.name != view.own]
 
     def sync_peers(self) -> None:
         """Poll exactly the other machines of the roster."""
@@ -136,6 +162,10 @@ class FleetState:
             tuple(m.id for m in members if m.link_target is not None),
             0 if (worker := group.choose_checkpoint_worker()) is None else worker.checkpoint_rank,
             self._list_quarantined(),
+            self._processes,
+            self._readable_formats,
+            tuple(group.state.formats.required),
+            tuple(group.state.formats.active),
         )
 
     def _list_quarantined(self) -> tuple[str, ...]:

@@ -26,7 +26,6 @@ from aurora_mysql.cluster.state.managed_overrides import (
     apply_resources,
 )
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
-from aurora_mysql.cluster.state.running_formats import is_upgraded
 from aurora_mysql.encryption.redo_cipher import redo_cipher
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
@@ -124,7 +123,6 @@ class InstanceContext:
             backend=self.state.medium,
             root=root,
             is_foreign=partial(is_foreign_checkpoint, self.volume_reader),
-            is_upgraded=partial(is_upgraded, directory),
         )
         self.managed.watch(BACKUP, self._set_backup_windows)
         #: The step of the lifecycle. Unlike :attr:`status`, it doesn't depend on whether clients are accepted.

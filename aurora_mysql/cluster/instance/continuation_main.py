@@ -64,7 +64,10 @@ def publish_continuation(history: BackupHistory, directory: Path, memory_bytes: 
         replay(state, tables, failed_before=range(0))
         names = upload_checkpoint(file, file.freeze(), store, stack)
         now_us = time.time_ns() // 1000
-        new = Checkpoint(state.lsn, file.size(), now_us, store.cluster_id, names, state.time_us, root=base.root)
+        formats = store.formats.read().required
+        new = Checkpoint(
+            state.lsn, file.size(), now_us, store.cluster_id, names, state.time_us, root=base.root, formats=formats
+        )
         asyncio.run(verify_checkpoint(store, new, directory, list_changed_chunks(new, base)))
         store.publish(dataclasses.replace(new, checked=True))
     store.collect_candidates()

@@ -186,7 +186,7 @@ class Instance:
         engine = await open_engine(
             context.directory.instance(context.spec.id),
             instance_id=context.spec.id,
-            options=build_engine_options(config, context.root),
+            options=build_engine_options(config, context.root, context.directory.formats),
             bootstrap=bootstrap if postgresql is None else [*bootstrap, postgresql.bootstrap],
             checkpoints=context.checkpoints,
             first_lsn=first_lsn,

@@ -9,9 +9,10 @@ from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
-from aurora_mysql.cluster.process.status_document import Endpoints, InstanceStatus, StatusDocument
+from aurora_mysql.cluster.process.status_document import Endpoints, InstanceStatus, ProcessStatus, StatusDocument
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.state.process_versions import list_running
 from aurora_mysql.util.addresses import format_endpoint
 
 _TIMEOUT_S = 5.0
@@ -34,6 +35,11 @@ def list_endpoints(config: ClusterConfig, state: ClusterState, metrics_ports: Ma
         "instances": {spec.id: format_endpoint(spec.host, spec.port) for spec in state.members},
         "metrics": {name: format_endpoint(config.metrics_host, port) for name, port in ports.items() if port},
     }
+
+
+def list_process_statuses(directory: DataDir) -> list[ProcessStatus]:
+    """Return this machine's entries of `processes`. Raises OSError."""
+    return [{"name": one.name, "pid": one.pid, "version": one.version} for one in list_running(directory)]
 
 
 def _format_optional(host: str, port: int) -> str | None:

@@ -66,6 +66,15 @@ class InstanceStatus(InstanceSummary, total=False):
     machine: str
 
 
+class ProcessStatus(TypedDict):
+    """One process. `name` is that of its file in run/, and `machine` is present only in a multi-machine cluster."""
+
+    name: str
+    pid: int | None
+    version: str
+    machine: NotRequired[str]
+
+
 class RouterStatus(TypedDict):
     state: str
     pid: int | None

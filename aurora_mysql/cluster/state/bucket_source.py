@@ -14,6 +14,7 @@ from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.object_client.client import use_long_retries
+from aurora_mysql.util.formats import FixedFormats
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +77,9 @@ class BucketSource:
         keyring = file.find_keyring(root_id) if root_id else None
         root = None if keyring is None else unlock([keyring], also=self._moved_key)
         with use_long_retries():  # the bucket has answered, so its address is right
-            store = CheckpointStore(self._volume_dir, file.cluster_id, backend=self._backend, root=root)
+            store = CheckpointStore(
+                self._volume_dir, file.cluster_id, backend=self._backend, root=root, formats=FixedFormats(file.formats)
+            )
         self._buckets.append(store.location.bucket)
         if snapshot is None:
             return OpenState(find_in_bucket(store, until_us, has_archive=self.has_archive), store, keyring, root)

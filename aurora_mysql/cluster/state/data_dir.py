@@ -30,22 +30,26 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, NotRequired, TypedDict, Unpack
 
+from aurora_mysql import __version__
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.location import read_moved_backend
-from aurora_mysql.storage.chunks import manifest
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import make_directory, strip_temporary_suffix, write_durably
+from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats, FormatState, StoredFormats
 from aurora_mysql.util.private_files import check_owner, make_owned_private, make_private
 
 #: 1 had no `medium`, 2 no `root_key_id`, 3 no `metrics_port` of members, 4 no `chosen_ports`. A cluster on one machine
-#: stays at 5, which has no `machine` and no `instance_prefix`.
-FORMAT_VERSION, _ONE_MACHINE_VERSION = 6, 5
+#: stays at 5, which has no `machine` and no `instance_prefix`. 7 adds the required formats, and is written only once
+#: there are any, because this number is all that makes release 0.5 and earlier refuse the directory.
+FORMAT_VERSION = 7
+_SEVERAL_MACHINES_VERSION = 6
+_ONE_MACHINE_VERSION = 5
 
 #: The name of the router process in run/ and log/. No instance id has a dot.
 ROUTER = "machine.router"
@@ -74,6 +78,7 @@ class ClusterState:
         machine: this machine's name in a multi-machine cluster.
         instance_prefix: the prefix of this machine's instance ids.
         routing_port, postgresql_port, postgresql_reader_port: 0 if the endpoint is off. Each has a file of its own.
+        formats: see format_activation.py. Its keys are stored at the top level.
     """
 
     cluster_id: str
@@ -91,6 +96,7 @@ class ClusterState:
     routing_port: int = 0
     postgresql_port: int = 0
     postgresql_reader_port: int = 0
+    formats: FormatState = field(default_factory=FormatState)
 
 
 class ProcessDetails(TypedDict, total=False):
@@ -109,9 +115,10 @@ class ProcessInfo(ProcessDetails):
     start_time: int | None
     #: 0 if the process takes no requests.
     control_port: int
-    #: The newest format of manifests that the process reads (running_formats.py).
-    manifest_format: NotRequired[int]
-    #: For a rename, the manager restarts the processes that lack this key.
+    #: The release, and the formats that the process can read.
+    version: NotRequired[str]
+    formats: NotRequired[list[str]]
+    #: For a rename, the manager of release 0.5 restarts the processes that lack this key.
     follows_identity: NotRequired[bool]
 
 
@@ -125,6 +132,7 @@ class DataDir:
         self.load_histories = self.root / "load"
         self.state_path = self.root / "cluster.json"
         self.password_path = self.root / "admin-password"
+        self.formats = ClusterFormats(self.root)
 
     def instance(self, instance_id: str) -> Path:
         return self.root / "instances" / instance_id
@@ -153,7 +161,8 @@ class DataDir:
         self.check_unused()
         self.prepare_run()
         self.exclude_from_git()
-        return ClusterState(str(uuid.uuid4()), config.name, medium=config.medium)
+        formats = FormatState(READABLE_FORMATS, READABLE_FORMATS)
+        return ClusterState(str(uuid.uuid4()), config.name, medium=config.medium, formats=formats)
 
     def check_unused(self) -> None:
         """Create the directory if necessary. Raises ConfigError if it has other content, or can't be written."""
@@ -252,16 +261,18 @@ class DataDir:
         try:
             document = json.loads(self.state_path.read_text())
             version = document["format_version"]
+            formats = FormatState.from_json(document, str(self.root))
             if version > FORMAT_VERSION:
                 raise VolumeFormatError(
                     f"{self.root} has format {version}, this version reads {FORMAT_VERSION}: use a newer one"
                 )
             members = [InstanceSpec(**member) for member in document.pop("members")]
-            document.pop("format_version")
+            for key in ("format_version", *StoredFormats.__annotations__):
+                document.pop(key, None)
             medium = ChunkBackend(**document.pop("medium", {}))
             medium = medium if medium.url else read_moved_backend(self.root / "volume")
             document.update({name: _read_port(self.root / file) for name, file in _PORT_FILES.items()})
-            state = ClusterState(**document, members=members, medium=medium)
+            state = ClusterState(**document, members=members, medium=medium, formats=formats)
         except FileNotFoundError:
             raise ConfigError(
                 f"{self.root} is not a cluster data directory (no cluster.json): specify the right one with --data-dir"
@@ -286,7 +297,10 @@ class DataDir:
         ports = {self.root / file: document.pop(name) for name, file in _PORT_FILES.items()}
         if not state.machine:
             del document["machine"], document["instance_prefix"]
-            document["format_version"] = _ONE_MACHINE_VERSION
+        del document["formats"]
+        document.update(state.formats.to_json())
+        if not state.formats.required:
+            document["format_version"] = _SEVERAL_MACHINES_VERSION if state.machine else _ONE_MACHINE_VERSION
         write_durably(self.state_path, json.dumps(document, indent=2).encode(), make_parents=False)
         for path, port in ports.items():
             if port != _read_port(path):
@@ -311,7 +325,8 @@ class DataDir:
             "start_time": process_start_time(pid),
             "control_port": control_port,
             **extra,
-            "manifest_format": manifest.FORMAT_VERSION,
+            "version": __version__,
+            "formats": sorted(READABLE_FORMATS),
             "follows_identity": True,
         }
         write_durably(self.run / f"{name}.json", json.dumps(document).encode(), make_parents=False)

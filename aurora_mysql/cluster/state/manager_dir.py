@@ -53,6 +53,11 @@ class ManagerContent(TypedDict):
     default_key: str | None
 
 
+def find_home(directory: DataDir) -> DataDir | None:
+    """Return the data directory whose manager has `directory` among its clusters, or None."""
+    return None if find_managed_config(directory.root) is None else DataDir(directory.root.parents[2])
+
+
 def find_managed_config(root: Path) -> Path | None:
     """Return the configuration file that the manager writes into the data directory `root`, if the API created it."""
     return root / MANAGED_CONFIG if root.absolute().parts[-3:-1] == ("manager", "clusters") else None

@@ -22,12 +22,23 @@ from aurora_mysql.encryption.keyring import Keyring, unlock
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.storage.chunks.blob_store import BlobStore
+from aurora_mysql.util.formats import Requirement, check_requirement, encode_requirement
 
-FORMAT_VERSION = 1
+#: The file has version 2, which release 0.5 and earlier refuse, only if the cluster requires a format.
+FORMAT_VERSION = 2
+_UNRESTRICTED_VERSION = 1
 _KEY = "recovery.json"
 _PURPOSE = "recovery file"
 #: The file is built again when one of these changes.
-_SOURCES = ("run/config.json", "admin-password", "managed/*", "manager/state", "manager/*key", "volume/*/keyrings/*")
+_SOURCES = (
+    "cluster.json",
+    "run/config.json",
+    "admin-password",
+    "managed/*",
+    "manager/state",
+    "manager/*key",
+    "volume/*/keyrings/*",
+)
 
 
 class _Settings(TypedDict):
@@ -50,7 +61,7 @@ class _Sealed(TypedDict):
     data: str
 
 
-class _Document(TypedDict):
+class _Document(Requirement):
     """This is the content of the file. An encrypted cluster has its `settings` only in `sealed`."""
 
     format_version: int
@@ -99,7 +110,8 @@ class RecoveryUploader:
                 self._own_key = (name, *make_key(directory.root, name))
             key, keyrings = self._own_key[1], [*keyrings, self._own_key[2]]
         document: _Document = {
-            "format_version": FORMAT_VERSION,
+            "format_version": FORMAT_VERSION if state.formats.required else _UNRESTRICTED_VERSION,
+            **encode_requirement(state.formats.required),
             "cluster_id": state.cluster_id,
             "name": state.name,
             "root_key_id": state.root_key_id,
@@ -145,6 +157,7 @@ class RecoveryFile:
     keyrings: tuple[Keyring, ...] = ()
     settings: _Settings | None = None
     sealed: tuple[str, bytes] | None = None
+    formats: frozenset[str] = frozenset()
 
     @classmethod
     def try_read(cls, bucket: BlobStore) -> RecoveryFile | None:
@@ -154,13 +167,14 @@ class RecoveryFile:
         source = f"{bucket}/{_KEY}"
         try:
             document: _Document = json.loads(data)
+            formats = check_requirement(document, str(bucket))
             if document["format_version"] > FORMAT_VERSION:
                 raise VolumeFormatError(f"{source} was written by a newer version")
             keyrings = tuple(Keyring.decode(text.encode(), source) for text in document["keyrings"])
             stored = document["sealed"]
             sealed = None if stored is None else (stored["root_id"], base64.b64decode(stored["data"]))
             names = str(document["cluster_id"]), str(document["name"]), str(document["root_key_id"])
-            return cls(*names, keyrings, document["settings"], sealed)
+            return cls(*names, keyrings, document["settings"], sealed, formats)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise ConfigError(f"{source} is damaged: {error!r}") from None
 

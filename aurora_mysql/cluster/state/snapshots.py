@@ -23,6 +23,7 @@ from aurora_mysql.cluster.state.cluster_key import (
     unlock_root,
 )
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.state.format_activation import choose_initial_formats
 from aurora_mysql.cluster.state.guards import (
     Guards,
     get_exported_path,
@@ -62,6 +63,12 @@ class SourceState:
     root: RootKey | None
     store: CheckpointStore | None
     point: RestorePoint | None = None
+
+    def read_formats(self) -> frozenset[str]:
+        """Return the formats that the state may contain. Its redo can have newer ones than `base`."""
+        if self.point is None or self.store is None:
+            return self.base.formats
+        return self.base.formats | self.store.formats.read().required
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -198,7 +205,9 @@ def create_cluster(source: SourceState, new: NewCluster, progress: OnProgress) -
         directory.save_password(new.password, key.root)
     if key.keyring is not None:
         open_keyrings(directory).write(key.keyring)
-    directory.save(ClusterState(created.cluster_id, new.name, root_key_id="" if key.root is None else key.root.id))
+    state = ClusterState(created.cluster_id, new.name, root_key_id="" if key.root is None else key.root.id)
+    state.formats = choose_initial_formats(directory, source.read_formats())
+    directory.save(state)
     return created
 
 

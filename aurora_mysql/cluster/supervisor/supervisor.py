@@ -34,6 +34,7 @@ from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.cluster.supervisor.assignments import EndpointAssigner
 from aurora_mysql.cluster.supervisor.auto_scaler import AutoScaler, read_rules
 from aurora_mysql.cluster.supervisor.checkpoint_schedule import CheckpointSchedule
+from aurora_mysql.cluster.supervisor.format_monitor import FormatMonitor
 from aurora_mysql.cluster.supervisor.key_monitor import KeyMonitor
 from aurora_mysql.cluster.supervisor.load_histories import keep_pruning
 from aurora_mysql.cluster.supervisor.manager_monitor import ManagerMonitor
@@ -86,6 +87,7 @@ class Supervisor:
         self.fleet: Fleet | None = None
         self.endpoints = EndpointAssigner(self.group, lambda: self.fleet)
         self.roles = RoleCoordinator(self.group, self.endpoints, lambda: self.fleet)
+        self.formats = FormatMonitor(self.group, lambda: self.fleet)
         self.ready = asyncio.Event()
         self.control: ControlServer
         self._paused = paused
@@ -256,6 +258,8 @@ class Supervisor:
         self.router.publish_routes(is_complete=is_complete)
         if is_complete and self.router.is_ready:
             self.ready.set()
+        if self.ready.is_set():
+            self.formats.advance_if_due(now_s)
         self._checkpoints.start_if_due(now_s, None if self.fleet is None else self.fleet.state)
 
     async def _kill_hung(self, member: InstanceHandle, process: InstanceProcess, verdict: Verdict) -> None:

@@ -91,6 +91,7 @@ class RollingUpgrade:
             )
 
         await _wait_until_clear(find_problems, lambda: any(one.is_overdue for one in self._group.members.values()))
+        supervisor.formats.advance()  # the command's caller may use a new format at once
         return True
 
     def _choose_successor(self) -> str | None:

@@ -2,27 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, Manifests
 from aurora_mysql.storage.chunks.index import IndexedNames, count_parts, get_index
 from aurora_mysql.storage.chunks.store import ChunkStore
+from aurora_mysql.util.formats import Format, Formats
 
 
 class NameLists:
-    """`is_upgraded` tells whether all of the cluster's processes can read index chunks. Methods raise StorageError."""
+    """Uses index chunks once their format is active, or release 0.5 has stored some. Methods raise StorageError."""
 
-    def __init__(self, chunks: ChunkStore, manifests: Manifests, is_upgraded: Callable[[], bool]) -> None:
-        self._chunks, self._manifests, self._is_upgraded = chunks, manifests, is_upgraded
+    def __init__(self, chunks: ChunkStore, manifests: Manifests, formats: Formats) -> None:
+        self._chunks = chunks
+        self._manifests = manifests
+        self._formats = formats
         self._may_index = False
 
     def should_index(self, length: int) -> bool:
         """Return True if a list of `length` chunks is long enough for index chunks, and no process predates them."""
         if count_parts(length) <= 1:
             return False
+        if self._formats.is_active(Format.INDEX_CHUNKS):
+            return True
         if not self._may_index:
             checkpoints = self._manifests.read_all(CHECKPOINTS, None).values()
-            self._may_index = any(get_index(one.chunks) for one in checkpoints) or self._is_upgraded()
+            self._may_index = any(get_index(one.chunks) for one in checkpoints)
         return self._may_index
 
     def put(self, old: Sequence[str], changes: Mapping[int, str], length: int, stored: Sequence[str]) -> Sequence[str]:

@@ -42,6 +42,7 @@ from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
+from aurora_mysql.util.formats import ClusterFormats, Formats
 
 __all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "OTHER_HISTORY", "Checkpoint", "CheckpointStore"]
 log = logging.getLogger(__name__)
@@ -67,7 +68,7 @@ class CheckpointStore:
         root: the root key of an encrypted cluster. All chunks and all files read or written are then encrypted, so no
             plaintext of a DuckDB file reaches a disk.
         is_foreign: tells whether a bucket's checkpoint belongs to another history. It may raise StorageError.
-        is_upgraded: tells whether all of the cluster's processes can read index chunks.
+        formats: the cluster's formats; by default those of the data directory that contains `volume_dir`.
     """
 
     def __init__(
@@ -79,7 +80,7 @@ class CheckpointStore:
         retention: Retention | None = None,
         root: RootKey | None = None,
         is_foreign: Callable[[Checkpoint], bool] = lambda _: False,
-        is_upgraded: Callable[[], bool] = lambda: False,
+        formats: Formats | None = None,
     ) -> None:
         self.location = self._stores = ChunkLocation(backend, volume_dir)
         self.directory, self.cluster_id, self.root, self._is_foreign = volume_dir, cluster_id, root, is_foreign
@@ -87,7 +88,8 @@ class CheckpointStore:
         self.chunks = ChunkStore(self._stores, codec_for(root), self.origin.find_store, self.location.has_left)
         self.record = BucketRecord(self._stores, self.chunks.read_index)
         self.manifests = RecordedManifests(self._stores, self.record, self.chunks.read_index)
-        self.name_lists = NameLists(self.chunks, self.manifests, is_upgraded)
+        self.formats = formats or ClusterFormats(volume_dir.parent)
+        self.name_lists = NameLists(self.chunks, self.manifests, self.formats)
         self.collector = Collector(self.chunks, self.manifests, self.record, self.loss_marker, self.list_pins)
         self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
         self.archive = RedoArchive(self._stores, cluster_id, root)
@@ -326,6 +328,7 @@ class CheckpointStore:
                 redo_bytes=counted.bytes,
                 name=name,
                 root=self.chunks.codec.root_id,
+                formats=base.formats | self.formats.read().required,
             )
             self.manifests.write_new(SNAPSHOTS, name, snapshot, check)
         return snapshot

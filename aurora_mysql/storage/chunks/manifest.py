@@ -11,10 +11,13 @@ from zlib import crc32
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, get_index, refuse_read
+from aurora_mysql.util.formats import Requirement, check_requirement, encode_requirement
 
 log = logging.getLogger(__name__)
 
-FORMAT_VERSION = 4
+FORMAT_VERSION = 5
+#: A manifest that requires no format has at most this version, which release 0.5 reads.
+_INDEXED_FORMAT_VERSION = 4
 #: Manifests without index chunks are still written with these versions.
 _PLAIN_FORMAT_VERSION, _ENCRYPTED_FORMAT_VERSION = 2, 3
 
@@ -47,6 +50,7 @@ class Checkpoint:
         root: the id of the root key that encrypts its chunks; empty if they are unencrypted.
         proved: a process has read all tables of the file. The first release did not.
         checked: the blocks in which the file differs from a proved or checked one were verified.
+        formats: the formats that its reader must support, stored as a `Requirement`.
     """
 
     lsn: int
@@ -62,6 +66,7 @@ class Checkpoint:
     root: str = ""
     proved: bool = False
     checked: bool = False
+    formats: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
         if self.base_lsn < 0:
@@ -97,6 +102,9 @@ def encode_manifest(checkpoint: Checkpoint) -> bytes:
         version = _PLAIN_FORMAT_VERSION
     if index := get_index(checkpoint.chunks):
         values.update(index=index, chunk_count=len(values.pop("chunks")))
+        version = _INDEXED_FORMAT_VERSION
+    if formats := values.pop("formats"):
+        values.update(encode_requirement(formats))
         version = FORMAT_VERSION
     # These are stored outside the body, where older releases ignore them.
     flags = {"proved": values.pop("proved")} | ({"checked": True} if values.pop("checked") else {})
@@ -121,6 +129,9 @@ def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_rea
         if crc32(document["body"].encode()) != document["crc32"]:
             raise ValueError("wrong checksum")
         values = json.loads(document["body"])
+        values["formats"] = check_requirement(values, source)
+        for key in Requirement.__annotations__:
+            values.pop(key, None)
         lists: dict[str, Sequence[str]] = {key: tuple(values.get(key, ())) for key in ("chunks", "redo")}
         if "index" in values:
             lists["chunks"] = IndexedNames(values.pop("index"), values.pop("chunk_count"), read_index)

@@ -95,10 +95,6 @@ class StorageRpc(Protocol):
         """Confirm that the connection is open, and so still holds its locks."""
 
     @RemoteMethod
-    def manifest_format(self, /) -> int:
-        """Return the newest format that all of the machine's processes read. An earlier release refuses this."""
-
-    @RemoteMethod
     def discard(self, moves: int, member_ids: Sequence[int], below_id: int, /) -> None:
         """Delete replaced copies, and the data of zones that have moved."""
 

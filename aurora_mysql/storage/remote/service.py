@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import logging
 import shutil
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path, PurePosixPath
@@ -31,7 +31,7 @@ _ZONE_DIRECTORIES = (*BACKUP_PREFIXES, "location")
 class StorageHandler:
     """Handles the requests of one connection. Its locks, pins and scrubs end with the connection."""
 
-    def __init__(self, root: Path, copies: CopyService, find_manifest_format: Callable[[], int] = lambda: 0) -> None:
+    def __init__(self, root: Path, copies: CopyService) -> None:
         self._root, self._copies = root, copies
         self._scrubs: dict[str, Iterator[int]] = {}
         self._resources, self._gc_lock = ExitStack(), LocalGcLock(root / "volume")
@@ -46,7 +46,6 @@ class StorageHandler:
                 StorageRpc.pin.bind(self._pin),
                 StorageRpc.pins.bind(self._list_pins),
                 StorageRpc.holds.bind(lambda: None),
-                StorageRpc.manifest_format.bind(find_manifest_format),
                 StorageRpc.discard.bind(self._discard),
             ]
         )

@@ -23,6 +23,7 @@ from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
 from aurora_mysql.storage.chunks import index
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
 from tests.support.block_files import ModelFile, open_checkpoint, publish, read_checkpoint
 from tests.support.checkpoints import scrub
 from tests.support.exhaustive import mark_seeds
@@ -33,7 +34,7 @@ BLOCKS, STEPS = 20, 150
 class World:
     def __init__(self, root, seed, backend):
         self.root, self.chance, self.numbers = root, random.Random(seed), itertools.count(2)
-        self.store = CheckpointStore(root / "volume", "c", backend=backend, is_upgraded=lambda: True)
+        self.store = CheckpointStore(root / "volume", "c", backend=backend, formats=FixedFormats(READABLE_FORMATS))
         first = ModelFile(BlockFile(root / "first" / "file"), seed)
         for page in range(BLOCKS + 1):
             first.write_page(page)

@@ -19,6 +19,7 @@ from aurora_mysql.storage.chunks import index
 from aurora_mysql.storage.chunks.codec import PLAIN_CHUNKS, EncryptedChunks
 from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.storage.chunks.store import to_object_key
+from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
 from tests.support.block_files import ModelFile, publish, read_checkpoint
 from tests.support.checkpoints import scrub
 from tests.support.large_store import simulate_database
@@ -32,6 +33,10 @@ def test_a_checkpoint_after_one_row_moves_at_most_100_mb(tmp_path, chunks, has_b
             assert traffic.moved_bytes < 100e6 and traffic.requests < 400
 
 
+def choose_formats(is_upgraded):
+    return FixedFormats(READABLE_FORMATS if is_upgraded else frozenset())
+
+
 class Instance:
     """A file of six chunks, which has three index chunks."""
 
@@ -42,7 +47,7 @@ class Instance:
             self.model.write_page(page)
 
     def open(self):
-        self.store = CheckpointStore(self.root / "volume", "c", is_upgraded=lambda: self.is_upgraded)
+        self.store = CheckpointStore(self.root / "volume", "c", formats=choose_formats(self.is_upgraded))
         return BlockFile(self.root / "file", None, ChunkFetcher(self.store))
 
     def restart(self):
@@ -101,7 +106,7 @@ def test_manifests_keep_their_format_until_all_processes_are_upgraded(instance):
     def read_version():
         return json.loads(max(instance.root.glob("volume/az-a/checkpoints/*")).read_text())["format_version"]
 
-    # In the last round, a machine that has confirmed its upgrade is unreachable.
+    # The last round is an upgrade from release 0.5, which has stored index chunks without recording the format.
     for instance.is_upgraded, version in ((False, 2), (True, 4), (False, 4)):
         instance.restart()
         instance.checkpoint()
@@ -225,9 +230,7 @@ def test_a_snapshot_is_encrypted_collected_without_a_key_and_exported(instance, 
     assert read_checkpoint(with_key, with_key.snapshot("encrypted")) == instance.model.content
     export_snapshot(store.chunks, state, keyrings, tmp_path / "export", lambda _: None)
     for is_upgraded in (False, True):
-        other = CheckpointStore(
-            tmp_path / f"{is_upgraded}" / "volume", "d", is_upgraded=lambda is_so=is_upgraded: is_so
-        )
+        other = CheckpointStore(tmp_path / f"{is_upgraded}" / "volume", "d", formats=choose_formats(is_upgraded))
         import_snapshot(other, keyrings, tmp_path / "export", "imported", lambda _: None)
         assert bool(index.get_index(other.snapshot("imported").chunks)) == is_upgraded
         assert read_checkpoint(other, other.snapshot("imported")) == instance.model.content

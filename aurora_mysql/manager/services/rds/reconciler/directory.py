@@ -14,7 +14,9 @@ from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
+from aurora_mysql.cluster.state.format_activation import choose_initial_formats
 from aurora_mysql.cluster.state.manager_dir import MANAGED_CONFIG
+from aurora_mysql.cluster.state.process_versions import UP_TO_0_4, get_version
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.services.rds.addresses import get_routing_address, is_open
@@ -39,6 +41,7 @@ def find_config_path(directory: DataDir) -> Path:
 def create_empty(directory: DataDir, password: str, key: str) -> None:
     """Create a cluster without data. `key` is empty for an unencrypted one."""
     state, root = directory.initialise(ClusterConfig()), None
+    state.formats = choose_initial_formats(directory)
     if key:
         root, keyring = make_key(directory.root, key)
         open_keyrings(directory).write(keyring)
@@ -128,9 +131,9 @@ def has_identity(document: Document, cluster: ClusterRef) -> bool:
 
 
 def can_rename_running(directory: DataDir) -> bool:
-    """Return False if a process of an earlier release serves clients, because it keeps its addresses."""
+    """Return False if a process of release 0.4 or earlier serves clients, because it keeps its addresses."""
     names = ("supervisor", ROUTER, GATEWAY, *(spec.id for spec in directory.load().members))
-    return all(found.get("follows_identity") for name in names if (found := directory.find_process(name)))
+    return all(get_version(found) != UP_TO_0_4 for name in names if (found := directory.find_process(name)))
 
 
 def update_config_file(cluster: ClusterRef) -> None:
