@@ -5,6 +5,8 @@ FROM debian:bookworm-slim AS build
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
     ca-certificates cargo-web gcc libc6-dev python3-venv
 COPY . /src
+# Unlike the option --constraint, this variable also locks maturin, which builds the project.
+ENV PIP_CONSTRAINT=/src/conf/constraints.txt
 RUN python3 -m venv /opt/aurora-mysql && /opt/aurora-mysql/bin/pip install --no-cache-dir '/src[objects,kms,cloudwatch]'
 
 FROM debian:bookworm-slim

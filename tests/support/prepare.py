@@ -25,7 +25,7 @@ def enter_venv(extra: str, *modules: str) -> None:
     if all(importlib.util.find_spec(name) is not None for name in needed):
         run_prepare('update_core "$1"')
         return
-    python = _ROOT / ".venv" / "bin" / "python"
+    python = Path(os.environ.get("AURORA_MYSQL_VENV") or _ROOT / ".venv") / "bin" / "python"
     if Path(sys.prefix) == python.parents[1]:
         raise SystemExit(f"{python} lacks one of {', '.join(needed)}: run scripts/test --install-only, or remove .venv")
     prepare = f'. "{_ROOT}/scripts/prepare"; prepare "{_ROOT}" "[{extra}]"; exec "{python}" "$@"'
