@@ -7,7 +7,6 @@ a zone changes owner or a member is broken (etcd_health.py).
 from __future__ import annotations
 
 import shutil
-import ssl
 from dataclasses import replace
 
 from aurora_mysql.cluster.fleet.term_store import TermStore
@@ -17,6 +16,7 @@ from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import ZONES, Machine, Roster
+from aurora_mysql.util.tls_context import create_client_context
 
 
 def check_etcd(config: ClusterConfig) -> None:
@@ -54,9 +54,7 @@ def open_term_store(config: ClusterConfig, node_dir: NodeDirectory, cluster_id: 
     if not config.etcd:
         nearest = sorted(voters(node_dir.roster), key=lambda machine: machine.name != node_dir.name)
         return TermStore(cluster_id, [client_endpoint(machine) for machine in nearest], node_dir.client_context)
-    tls = ssl.create_default_context(cafile=config.etcd_ca or None)
-    # The defaults depend on the Python version: from 3.13 they refuse an authority without a key usage extension.
-    tls.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
+    tls = create_client_context(config.etcd_ca or None)
     if config.etcd_cert:
         tls.load_cert_chain(config.etcd_cert, config.etcd_key or None)
     endpoints = [

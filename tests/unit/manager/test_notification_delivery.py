@@ -18,6 +18,7 @@ from aurora_mysql.manager.core.store import Store
 from aurora_mysql.manager.services.sns import delivery, sender
 from aurora_mysql.manager.services.sns.delivery import Dispatcher
 from aurora_mysql.manager.services.sns.own_url import OwnUrl
+from tests.support import certificate_files
 from tests.support.local_api import open_api
 from tests.support.topics import configure, create_topic, describe, list_waiting, subscribe
 from tests.support.webhook import Webhook
@@ -175,6 +176,20 @@ def test_only_the_name_localhost_may_lead_to_loopback(api, webhook, monkeypatch)
     assert [item.headers["Host"] for item in webhook.deliveries] == [f"localhost:{webhook.port}"]
     assert not any(sender.may_lead_to("h", text) for text in ("169.254.0.1", "::ffff:127.0.0.1", "0.0.0.0", "fe80::1"))
     assert sender.may_lead_to("h", "10.0.0.5")
+
+
+def test_https_accepts_an_authority_without_a_key_usage(api, tmp_path):
+    """The default context of Python 3.13 refuses it."""
+    authority = certificate_files.write_certificate(tmp_path / "ca", is_authority=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*certificate_files.write_certificate(tmp_path / "hook", "127.0.0.1", issuer=authority))
+    with closing(Webhook(tls)) as webhook:
+        configure(api, notification_destinations=webhook.url, notification_ca=str(authority[0]))
+        arn = subscribe(api, api.topic, webhook.url)
+        publish(api, "a")
+        with delivering(api) as wait:
+            wait(lambda: get_error(api, arn) or not list_waiting(api, arn))
+    assert list_texts(webhook) == ["a"]
 
 
 @pytest.mark.parametrize("is_trusted", [False, True])

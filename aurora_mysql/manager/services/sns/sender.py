@@ -19,6 +19,7 @@ from yarl import URL
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.webhook_urls import WebhookUrl, is_allowed, try_parse_url
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.util.tls_context import create_client_context
 
 TIMEOUT_S, _CONNECT_TIMEOUT_S = 15.0, 4.0
 #: A lookup can't be cancelled, so a dead name server would fill the default pool, which writes the state.
@@ -37,7 +38,7 @@ class Sender:
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
-        context = ssl.create_default_context()
+        context = create_client_context()
         if self._config.notification_ca:
             context.load_verify_locations(self._config.notification_ca)
         return context
