@@ -20,7 +20,8 @@ pytestmark = [pytest.mark.client, needs_mysqlclient]
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """Yield the application's models after migrating a new cluster."""
-    cluster = Cluster(tmp_path_factory.mktemp("django"), readers=0)
+    version = "8.4" if django.VERSION >= (6, 1) else "8.0"  # the oldest that this Django accepts
+    cluster = Cluster(tmp_path_factory.mktemp("django"), readers=0, config=f'[cluster]\nengine_version = "{version}"\n')
     try:
         cluster.start()
         cluster.query("CREATE DATABASE shop")
