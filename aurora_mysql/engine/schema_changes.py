@@ -10,6 +10,7 @@ from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.catalog.name_case import check_names_folded
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.ddl_lock import AlterTurn, DdlLock
 from aurora_mysql.engine.state import EngineState
@@ -102,6 +103,7 @@ class SchemaChanges:
             duckdb.Error: if one of `statements` fails. Nothing is logged then.
             MySQLError: see `CommitLog.commit`. Either nothing was written, or a newer writer decides the outcome.
         """
+        check_names_folded(self._engine.catalog, delta)
         async with self.with_table_exclusive(ctx, lock):
             for key, table in delta.tables.items():
                 if table is None or table.id in delta.drafts:

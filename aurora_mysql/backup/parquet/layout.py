@@ -7,6 +7,7 @@ from collections.abc import Collection
 
 from aurora_mysql.backup.redo_diff import SCRATCH_DATABASE
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Table
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.catalog.postgresql import is_temporary_name
 
 #: Two such names fit into a file name of 255 bytes.
@@ -27,14 +28,14 @@ def select_tables(catalog: Catalog, only: Collection[str]) -> tuple[list[Table],
     known = databases.union(*map(_list_selectors, tables))
     # MySQL has no schemas, so the name of a MySQL table never stands for one.
     mysql_names = {format_target(table) for table in tables if not any(one.postgresql for one in table.columns)}
-    entries = set(only)
+    entries = {fold_name(entry, catalog) for entry in only}
     schema_entries = entries - mysql_names
     selected = [
         table
         for table in tables
         if not entries or entries & {table.database, format_target(table)} or schema_entries & _list_selectors(table)
     ]
-    return selected, [entry for entry in only if entry not in known]
+    return selected, [entry for entry in only if fold_name(entry, catalog) not in known]
 
 
 def format_target(table: Table) -> str:

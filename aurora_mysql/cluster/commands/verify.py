@@ -15,6 +15,7 @@ from typing import Any, TypeAlias
 
 import pymysql
 
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.cluster.fleet.remote_writer import fetch_durable_lsn, find_remote_writer
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
@@ -134,6 +135,8 @@ def _stream_rows(session: _Session, sql: str) -> Iterator[Row]:
 def _select_tables(session: _Session, names: Sequence[str]) -> list[Row]:
     source = f"information_schema.tables WHERE table_type = 'BASE TABLE' AND {_USER_SCHEMA_FILTER}"
     tables = sorted(_stream_rows(session, f"SELECT table_schema, table_name FROM {source}"))
+    if list(_stream_rows(session, "SELECT 1 FROM DUAL WHERE @@lower_case_table_names = 1")):
+        names = [lower_name(name) for name in names]
     selected = {name: [table for table in tables if name in (table[0], ".".join(table))] for name in names}
     for name, matches in selected.items():
         if not matches:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.postgresql.ddl.execution import run_mysql, send_notice
+from aurora_mysql.postgresql.ddl.execution import refuse_upper_case, run_mysql, send_notice
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import Token
 from aurora_mysql.postgresql.mirror.connection import Parameters
@@ -34,6 +34,7 @@ class CreateDatabase:
         for option, value in zip(options[::2], options[1::2], strict=False):
             if value.name.strip("'").lower() not in ("default", *allowed.get(option.keyword, ())):
                 raise unsupported(f"CREATE DATABASE with {option.keyword} {value.text}", "Omit the option.")
+        refuse_upper_case(session, "database", name.name)
         if _check_and_find(session, "CREATE", name.name):
             raise PgError("42P04", f'database "{name.name}" already exists')
         await run_mysql(session, f"CREATE DATABASE {backtick(name.name)}")

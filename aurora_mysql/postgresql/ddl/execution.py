@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import datetime as dt
 
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.errors import ER, MySQLError
-from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.statement import Session
 
@@ -64,6 +65,13 @@ async def run_mysql(session: Session, sql: str) -> None:
         raise
     finally:
         session.ctx.set_variables({"timestamp": 0})
+
+
+def refuse_upper_case(session: Session, kind: str, name: str) -> None:
+    """Raise 42602 for a new name that the cluster would fold, after which its quoted spelling would not find it."""
+    if fold_name(name, session.catalog) != name:
+        message = f'{kind} name "{name}" must be in lower case, because the cluster has lower_case_table_names = 1'
+        raise PgError("42602", message)
 
 
 def send_notice(session: Session, message: str, severity: str = "NOTICE", sqlstate: str = "00000") -> None:

@@ -15,7 +15,7 @@ from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.changes import TableChange
 from aurora_mysql.postgresql.ddl.databases import CreateDatabase, DropDatabase
-from aurora_mysql.postgresql.ddl.execution import run_mysql
+from aurora_mysql.postgresql.ddl.execution import refuse_upper_case, run_mysql
 from aurora_mysql.postgresql.ddl.forms import Form, check_form
 from aurora_mysql.postgresql.ddl.hidden_dependents import (
     may_have_hidden_dependents,
@@ -111,6 +111,8 @@ class _Application:
 
     async def run(self) -> None:
         session, ctx = self._session, self._ctx
+        for change in self._changes:
+            refuse_upper_case(session, "table", change.new_name)
         # Nothing may be locked or changed before all privileges are known to be there.
         steps = [(change, *self._choose_statements(change)) for change in self._changes]
         needs = [(privilege, ctx.database, change.table.name) for change, privilege, _ in steps]

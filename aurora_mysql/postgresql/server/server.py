@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack
 from functools import partial
 
 from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
@@ -188,6 +189,7 @@ class PostgresqlServer:
         return session
 
     async def _select_database(self, ctx: SessionContext, name: str) -> None:
+        name = fold_name(name, self._executor.engine.catalog)
         exists = name in self._executor.engine.catalog.databases
         if name == MAINTENANCE_DATABASE and not exists:
             return

@@ -44,7 +44,7 @@ def set_origin(out: OutputColumn, e: BoundExpr, group: Grouping | None, *, is_ma
     inner = e.origin.computed_by if e.origin is not None and value.operation == "derived" else None
     if inner is not None and inner.is_complete:
         source, is_materialized = inner.source, is_materialized or inner.is_materialized
-        out.alias = e.origin.relation.alias
+        out.alias = e.origin.relation.shown_alias
     out.origin = ColumnOrigin(
         value, out.nullable, source=source, is_materialized=is_materialized, is_explicit=e.explicit
     )

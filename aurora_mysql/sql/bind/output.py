@@ -49,9 +49,11 @@ def describe_item(name: str, e: BoundExpr, *, merged: bool = False) -> OutputCol
     out, origin = OutputColumn(name, t), e.origin if t is e.type else None
     if origin is not None and origin.relation is not None and origin.result_column is not None:
         out.view_column = origin.result_column
+        if origin.relation.written_alias:
+            out.view_column = replace(out.view_column, table=origin.relation.written_alias)
         out.nullable = origin.relation.nullable or not origin.result_column.flags & NOT_NULL
     if origin is not None and origin.relation is not None and origin.column is not None:
-        out.column, out.table, out.alias = origin.column, origin.relation.table, origin.relation.alias
+        out.column, out.table, out.alias = origin.column, origin.relation.table, origin.relation.shown_alias
         out.nullable = origin.relation.nullable or origin.column.nullable
     return out
 

@@ -100,6 +100,13 @@ class Relation:
     lateral_inputs: frozenset[RelationColumn] = frozenset()
     #: The relation in the row form.
     source: Source = field(kw_only=True)
+    #: The client's spelling of `alias`, if lower_case_table_names has changed it.
+    written_alias: str = field(default="", kw_only=True)
+
+    @property
+    def shown_alias(self) -> str:
+        """The alias in the definitions of result columns, by which some drivers group a row's values."""
+        return self.written_alias or self.alias
 
     def __post_init__(self) -> None:
         for position, column in enumerate(self.columns):

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
 
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.engine_versions import EngineVersion
-from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.model import Catalog, ColumnType
+from aurora_mysql.catalog.name_case import FOLDED_NAME_COLLATION
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.engine.transaction.cardinality import Cardinalities
 from aurora_mysql.load_history.summary import Histories
@@ -125,6 +126,17 @@ class SystemTable:
     refreshes: Mapping[str, Refresh] = field(default_factory=dict)
     #: Replaces `rows` for a table whose rows come from a disk.
     load: Callable[[SessionContext, InstanceServices], Awaitable[Sequence[Sequence[Value]]]] | None = None
+    #: The columns that ignore case, but not accents, if lower_case_table_names is 1.
+    name_columns: frozenset[str] = frozenset()
+
+    def list_columns(self, catalog: Catalog) -> list[tuple[str, ColumnType]]:
+        """Return `columns` with the collations that they have in the cluster of `catalog`."""
+        if not catalog.lower_case_table_names:
+            return self.columns
+        return [
+            (name, replace(kind, collation=FOLDED_NAME_COLLATION) if name in self.name_columns else kind)
+            for name, kind in self.columns
+        ]
 
     def scan(self, ctx: SessionContext, services: InstanceServices, object_filter: ObjectFilter) -> list[Row]:
         """Return all rows that match the filter, and possibly others."""

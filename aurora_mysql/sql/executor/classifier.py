@@ -12,6 +12,7 @@ from functools import reduce
 from itertools import pairwise
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
@@ -112,11 +113,11 @@ class _Definitions:
         #: The text, SQL mode and database of every definition with a name.
         self._texts: dict[str, list[tuple[str, str, str]]] = {}
         for view in catalog.views.values():
-            self._texts.setdefault(view.name.lower(), []).append((view.definition, "", view.database))
+            self._texts.setdefault(lower_for_search(view.name), []).append((view.definition, "", view.database))
         for routine in catalog.routines.values():
             if routine.kind == "FUNCTION":
                 entry = routine.body, routine.creation.sql_mode, routine.database
-                self._texts.setdefault(routine.name.lower(), []).append(entry)
+                self._texts.setdefault(lower_for_search(routine.name), []).append(entry)
         #: The access of each scanned definition by itself, and the names of the definitions that it uses.
         self._scanned: dict[str, tuple[Access, set[str]]] = {}
 
@@ -143,7 +144,7 @@ class _Definitions:
         return self._scanned[name]
 
     def _scan_tokens(self, tokens: Sequence[str], database: str) -> tuple[Access, set[str]]:
-        words = [token.lower() if len(token) <= _MAX_NAME_CHARS else "" for token in tokens]
+        words = [lower_for_search(token) if len(token) <= _MAX_NAME_CHARS else "" for token in tokens]
         access = Access.INSTANCE_READ if database.lower() in SYSTEM_SCHEMAS else Access.READ
         names = set()
         for word, following in pairwise([*words, ""]):

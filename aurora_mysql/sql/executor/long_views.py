@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from aurora_mysql.catalog.model import View
+from aurora_mysql.catalog.name_case import lower_for_search
 
 
 def find_long_views(views: Iterable[View], max_chars: int) -> frozenset[str]:
@@ -13,11 +14,11 @@ def find_long_views(views: Iterable[View], max_chars: int) -> frozenset[str]:
     others: list[View] = []
     for view in views:
         if len(view.definition) > max_chars:
-            names.add(view.name.lower())
+            names.add(lower_for_search(view.name))
         else:
             others.append(view)
     new = set(names)
-    texts = [(view.name.lower(), view.definition.lower()) for view in others] if new else []
+    texts = [(lower_for_search(view.name), lower_for_search(view.definition)) for view in others] if new else []
     while new:
         new = {name for name, text in texts if name not in names and any(inner in text for inner in new)}
         names |= new

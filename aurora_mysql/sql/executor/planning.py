@@ -8,6 +8,7 @@ from functools import partial
 from itertools import takewhile
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
@@ -258,7 +259,7 @@ class Planning:
         if views is not self._views:
             self._views, self._long_views = views, find_long_views(views.values(), _LONG_VIEW_THRESHOLD)
         names = self._long_views
-        return bool(names) and any([token.strip("`").lower() in names for token in statement.tokens])
+        return bool(names) and any([lower_for_search(token.strip("`")) in names for token in statement.tokens])
 
     async def plan_in_thread(
         self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()

@@ -10,9 +10,11 @@ from typing import TypeAlias
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.dialect import try_parse_leniently
 from aurora_mysql.sql.parse.fingerprint import Fingerprint
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
 from aurora_mysql.sql.parse.grammar.statements import build_tree, make_cursor, raise_syntax_error
 from aurora_mysql.sql.parse.joins import apply_join_precedence
@@ -60,9 +62,9 @@ def parse_one_mysql(text: str, *, with_offsets: bool = False) -> exp.Expression:
     return tree
 
 
-def list_table_names(query: str) -> list[tuple[str, str]]:
+def list_table_names(query: str, catalog: Catalog) -> list[tuple[str, str]]:
     """Return the database, if it is given, and the name of each table in the text of a stored query."""
-    return [(node.db, node.name) for node in parse_one_mysql(query).find_all(exp.Table)]
+    return [(node.db, node.name) for node in fold_names(parse_one_mysql(query), catalog).find_all(exp.Table)]
 
 
 #: A fingerprint's tree, and the indexes of the parameters whose values are pinned in it.

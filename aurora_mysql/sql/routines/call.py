@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
@@ -85,6 +86,7 @@ def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) ->
         MySQLError: 1046, 1305, 1318, 1370.
     """
     database, name = procedure_name(statement, ctx.database)
+    database = fold_name(database, catalog)
     if not database:
         raise mysql_error(ER.NO_DB_ERROR)
     required = RequiredPrivileges()

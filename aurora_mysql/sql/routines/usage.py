@@ -10,6 +10,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Catalog, View
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
@@ -61,7 +62,7 @@ def walk_bodies(owner: Routine | Trigger | View, catalog: Catalog) -> Iterator[U
     pending = [owner]
     seen = set(pending)
     while pending:
-        yield (body := _scan_body(pending.pop()))
+        yield (body := _scan_body(pending.pop(), folds_names=catalog.lower_case_table_names))
         routines = [catalog.routine(database, "FUNCTION", name) for database, name in body.calls]
         if body.calls_procedure:
             routines += [catalog.routine(database, "PROCEDURE", name) for database, name in body.names]
@@ -72,7 +73,7 @@ def walk_bodies(owner: Routine | Trigger | View, catalog: Catalog) -> Iterator[U
 
 
 @lru_cache(maxsize=1024)
-def _scan_body(owner: Routine | Trigger | View) -> Usage:
+def _scan_body(owner: Routine | Trigger | View, *, folds_names: bool) -> Usage:
     verbs = set[str]()
     assigned = set[str]()
     if isinstance(owner, View):
@@ -95,6 +96,9 @@ def _scan_body(owner: Routine | Trigger | View) -> Usage:
         if token.kind not in ("word", "ident"):
             continue
         database = str(tokens[index - 2].value) if index > 1 and _is_op(tokens, index - 1, ".") else owner.database
+        if folds_names:
+            database = lower_name(database)
+            names.add((database, lower_name(str(token.value))))
         names.add((database, str(token.value)))
         if _is_op(tokens, index + 1, "("):
             has_effects |= volatility_of(token.upper, not _is_op(tokens, index + 2, ")")) >= Volatility.SESSION_STATE

@@ -33,6 +33,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
+from aurora_mysql.sql.parse.folded_names import get_written_alias
 from aurora_mysql.sql.parse.hints import FIXED_ORDER
 from aurora_mysql.sql.parse.joins import FOLLOWS_COMMA, is_comma
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -206,6 +207,8 @@ class FromClause:
                 tree = self.factor(inner, left)
         else:
             raise unsupported(type(node).__name__)
+        if tree is not None and (written_alias := get_written_alias(node)):
+            tree.relations[0].written_alias = written_alias
         for join in node.args.get("joins") or []:
             tree = self.join(tree, join)
         return tree
@@ -259,7 +262,8 @@ class FromClause:
 
     def system_table(self, node: exp.Table, table: SystemTable, database: str, alias: str) -> JoinTree:
         use, services, source = use_system_table(self.context, table), self.context.plan_ctx.services, Source(alias)
-        columns = [RelationColumn(name, types.from_column_type(t)) for name, t in table.columns]
+        declared = table.list_columns(self.context.plan_ctx.catalog)
+        columns = [RelationColumn(name, types.from_column_type(t)) for name, t in declared]
         use.cached_columns = [name for name in table.refreshes if may_read_column(node.root(), name)]
         # The other tables describe running statements, among which a statement must see itself.
         if any(table is other for other in services.system_tables.catalog_tables.values()):
@@ -273,7 +277,7 @@ class FromClause:
             raise mysql_error(ER.VIEW_RECURSIVE, queries.views[0].database, queries.views[0].name)
         if len(queries.views) >= MAX_VIEW_DEPTH:
             raise mysql_error(ER.VIEW_INVALID, view.database, view.name)
-        ast = parse_stored_view(view.definition, view.collation)
+        ast = parse_stored_view(view.definition, self.context.plan_ctx.catalog, view.collation)
         saved = queries.database, queries.column_names
         queries.views.append(view)
         queries.database, queries.column_names = view.database, ColumnNames(ast, view.definition)

@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Generic, Protocol, TypeVar
 
 from aurora_mysql.catalog.model import Catalog, Column, ColumnType, Table
+from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
 from aurora_mysql.sql.context.plan import Plan
@@ -169,7 +170,7 @@ class GenerationalCache(Generic[K, V]):
     def evict(self, words: Sequence[str]) -> None:
         for generation in (self._old, self._new):
             for key, value in list(generation.items()):
-                text = self._text(key, value).lower()
+                text = lower_for_search(self._text(key, value))
                 if any([word in text for word in words]):
                     del generation[key]
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import lower_for_search
 
 _Key = TypeVar("_Key")
 _Definition = TypeVar("_Definition")
@@ -55,7 +56,7 @@ def _list_dependents(catalog: Catalog, names: set[str]) -> set[str]:
     texts = [(view.name, view.definition) for view in catalog.views.values()]
     texts += [(routine.name, routine.body) for routine in catalog.routines.values()]
     texts += [(trigger.table, trigger.body) for trigger in catalog.triggers.values()]
-    found = _lower(owner for owner, text in texts if any(map(text.lower().__contains__, names)))
+    found = _lower(owner for owner, text in texts if any(map(lower_for_search(text).__contains__, names)))
     for (_, parent), references in catalog.referencing.items():
         for child, _ in references:
             if not names.isdisjoint(linked := _lower((parent, child.name))):

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from mysql_mimic.types import ColumnType as WireType
 
 from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.core.programs import routines as native
 from aurora_mysql.core.types import ProgramStep, StepPart
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
@@ -187,8 +188,8 @@ class StepCompiler:
 
     async def _plan(self, statement: Statement) -> _Planned:
         ctx, planning = self._ctx, self._planning
-        words = {token.strip("`").replace("``", "`").lower() for token in statement.tokens}
-        uses_temporary = any(name.lower() in words for _, name in ctx.temporary.tables)
+        words = {lower_for_search(token.strip("`").replace("``", "`")) for token in statement.tokens}
+        uses_temporary = any(lower_for_search(name) in words for _, name in ctx.temporary.tables)
         changes_session = bool(statement.hints) and read_hints(statement).changes_session
         require(self._compiled.uses_tables and not uses_temporary and not changes_session, PythonReason.SESSION_STATE)
         typed = VariableScope(self._mark, self._variables.rows is not None).try_bind_parameters(statement)

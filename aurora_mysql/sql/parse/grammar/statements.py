@@ -7,9 +7,17 @@ from typing import NoReturn
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.errors import MySQLError, unsupported
 from aurora_mysql.sql.parse.grammar.calls import parse_call
-from aurora_mysql.sql.parse.grammar.cursor import END, VARIABLE, GrammarCursor, RecursiveRules, UnexpectedTokenError
+from aurora_mysql.sql.parse.grammar.cursor import (
+    END,
+    OFFSET,
+    VARIABLE,
+    GrammarCursor,
+    RecursiveRules,
+    UnexpectedTokenError,
+)
 from aurora_mysql.sql.parse.grammar.expressions import parse_expression, parse_rest_of_expression
 from aurora_mysql.sql.parse.grammar.operands import make_column, parse_column, parse_variable
 from aurora_mysql.sql.parse.grammar.queries import (
@@ -35,7 +43,7 @@ from aurora_mysql.sql.parse.grammar.tables import (
 )
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
-from aurora_mysql.sql.parse.trees import Node, make_node
+from aurora_mysql.sql.parse.trees import Node, list_nodes, make_node
 
 _NON_ASSIGNMENTS = frozenset(
     ("NAMES", "CHARACTER", "CHARSET", "TRANSACTION", "PASSWORD", "ROLE", "DEFAULT", "RESOURCE", "ISOLATION", "READ")
@@ -230,7 +238,21 @@ def parse_enclosed_expression(cursor: TokenCursor) -> str:
     """Consume and validate a parenthesized expression, and return its SQL text. Raises 1064."""
     source = cursor.skip_parentheses()
     check_expression(source)
-    return source
+    return _fold_qualifiers(source) if cursor.folds_names else source
+
+
+def _fold_qualifiers(expression: str) -> str:
+    """Return a valid `expression` with the databases and tables before its columns in lower case."""
+    offsets: list[int] = []
+    cursor = make_cursor(split(expression, starts=offsets, reads_lists=False)[0].tokens, {})
+    cursor.offsets = offsets
+    parts = []
+    end = 0
+    columns = [node for node in list_nodes(parse_expression(cursor)) if isinstance(node, exp.Column) and node.table]
+    for start, stop in sorted((column.parts[0].meta[OFFSET], column.this.meta[OFFSET]) for column in columns):
+        parts += [expression[end:start], lower_name(expression[start:stop])]
+        end = stop
+    return "".join(parts) + expression[end:]
 
 
 def _check(text: str, rule: Callable[[GrammarCursor], object]) -> None:

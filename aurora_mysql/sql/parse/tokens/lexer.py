@@ -13,6 +13,7 @@ from decimal import Decimal
 from typing import Any, TypeVar
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS, MAX_WIDE_DIGITS
 from aurora_mysql.errors import ER, MySQLError, mysql_error
@@ -223,9 +224,11 @@ class TokenCursor:
     """A position in a token list, with the primitives for recursive-descent parsing.
 
     `peek` methods consume nothing, `accept` methods consume a match, and `expect` methods raise 1064 without one.
+    With `folds_names` (lower_case_table_names), the names of databases and tables are returned in lower case.
     """
 
-    def __init__(self, tokens: Sequence[Token], sql: str) -> None:
+    def __init__(self, tokens: Sequence[Token], sql: str, *, folds_names: bool = False) -> None:
+        self.folds_names = folds_names
         self.tokens = tokens
         self.sql = sql
         self.position = 0
@@ -233,8 +236,12 @@ class TokenCursor:
         self.reserved = RESERVED
 
     @classmethod
-    def from_sql(cls, sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = True) -> TokenCursor:
-        return cls(tokenize(sql, ansi_quotes=ansi_quotes, backslash_escapes=backslash_escapes), sql)
+    def from_sql(
+        cls, sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = True, folds_names: bool = False
+    ) -> TokenCursor:
+        return cls(
+            tokenize(sql, ansi_quotes=ansi_quotes, backslash_escapes=backslash_escapes), sql, folds_names=folds_names
+        )
 
     @property
     def at_end(self) -> bool:
@@ -331,11 +338,23 @@ class TokenCursor:
         token = self.peek()
         return self.next().text if token is not None and token.kind == "word" else self.expect_ident()
 
+    def fold(self, name: str) -> str:
+        """Return the stored form of a database's or table's name."""
+        return lower_name(name) if self.folds_names else name
+
+    def expect_database(self) -> str:
+        return self.fold(self.expect_ident())
+
     def expect_name(self) -> tuple[str, str]:
-        """Consume ``[database.]name`` and return (database or '', name)."""
+        """Consume the ``[database.]name`` of a table or view, and return (database or '', name)."""
+        database, name = self.expect_program_name()
+        return database, self.fold(name)
+
+    def expect_program_name(self) -> tuple[str, str]:
+        """Consume the ``[database.]name`` of a routine, trigger or event, whose own name is never folded."""
         first = self.expect_ident()
         if self.accept_op("."):
-            return first, self.expect_ident()
+            return self.fold(first), self.expect_ident()
         return "", first
 
     def parse_list(self, parse_item: Callable[[], _T]) -> list[_T]:

@@ -78,7 +78,7 @@ def _parse_level(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str]:
     following = cur.peek(1)
     database = plan_ctx.database
     if following is not None and following.text == ".":
-        database = "" if cur.accept_op("*") else _parse_name(cur, ER.WRONG_DB_NAME)
+        database = "" if cur.accept_op("*") else cur.fold(_parse_name(cur, ER.WRONG_DB_NAME))
         cur.expect_op(".")
         if not database and not cur.peek_op("*"):
             raise cur.syntax_error()
@@ -86,7 +86,7 @@ def _parse_level(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str]:
         raise mysql_error(ER.NO_DB_ERROR)
     name = "" if cur.accept_op("*") else _parse_name(cur, ER.WRONG_TABLE_NAME)
     if kind is None or kind == "TABLE":
-        return database, name
+        return database, cur.fold(name)
     if not name:
         raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
     return database, routine_level(kind, name)

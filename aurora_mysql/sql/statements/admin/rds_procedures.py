@@ -37,7 +37,7 @@ _DESCRIPTION = "The hours for which to keep binary logs. NULL means binlog_expir
 
 def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan the tokens after CALL. Raises 1305 unless they name one of mysql.rds_*, or mysql.aurora_backtrack."""
-    database, spelling = cur.expect_name()
+    database, spelling = cur.expect_program_name()
     database, name = database or plan_ctx.database, spelling.lower()
     if (database.lower(), name) == ("mysql", "aurora_backtrack"):
         return _plan_backtrack(cur, plan_ctx)

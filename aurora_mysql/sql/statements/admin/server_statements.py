@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, ConfigError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
@@ -150,6 +151,7 @@ def plan_use(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
     """Make `name` the current database. Raises 1049, 1044."""
+    name = fold_name(name, catalog)
     if name.lower() in ("information_schema", "performance_schema"):
         ctx.database = name.lower()
         return

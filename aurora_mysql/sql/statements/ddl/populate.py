@@ -29,6 +29,7 @@ from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
@@ -84,6 +85,7 @@ async def run_select(
     statement = split_in_mode(text, run.ctx.settings.sql_mode)[0]
     shape = parameterize(statement)
     tree, _ = parse_fingerprint(shape, statement.text)
+    fold_names(tree, run.catalog)
     engine, ctx = run.engine, run.ctx
     plan_ctx = run.make_context(ctx.overlay_temporary_tables(engine.catalog), statement.text)
     plan_ctx.params = shape.params

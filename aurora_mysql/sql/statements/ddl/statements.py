@@ -72,7 +72,7 @@ def _find_object_kind(tokens: list[str]) -> str:
 
 def plan_schema_change(text: str, plan_ctx: PlanContext) -> Plan:
     """Plan a statement about databases, tables, indexes or views."""
-    cur = TokenCursor.from_sql(text)
+    cur = TokenCursor.from_sql(text, folds_names=plan_ctx.catalog.lower_case_table_names)
     if any([token.end - token.start > _MAX_LITERAL_LENGTH for token in cur.tokens]):
         raise mysql_error(
             ER.CAPACITY_EXCEEDED, _MAX_LITERAL_LENGTH, "a literal of a definition", "Every instance keeps it in memory."
@@ -140,7 +140,7 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return plan_create_view(cur, plan_ctx)
     if cur.accept_any("DATABASE", "SCHEMA"):
         if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
-        name = cur.expect_ident()
+        name = cur.expect_database()
         charset, collation = _parse_database_options(cur)
         plan_ctx.require("CREATE", name)
         return DdlPlan(plan_ctx, lambda run: databases.create_database(run, name, if_not_exists, charset, collation))
@@ -212,7 +212,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         name = (
             ""
             if cur.peek_any("DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "ENCRYPTION", "READ")
-            else cur.expect_ident()
+            else cur.expect_database()
         )
         charset, collation = _parse_database_options(cur)
         plan_ctx.require("ALTER", name or plan_ctx.database)
@@ -244,7 +244,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if cur.accept_any("DATABASE", "SCHEMA"):
         if_exists = cur.accept_word("IF", "EXISTS")
-        name = cur.expect_ident()
+        name = cur.expect_database()
         cur.expect_end()
         plan_ctx.require("DROP", name)
         return DdlPlan(plan_ctx, lambda run: databases.drop_database(run, name, if_exists))

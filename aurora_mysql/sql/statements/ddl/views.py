@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import CatalogDelta, View
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, View
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.bind.output import check_column_names
@@ -22,6 +22,7 @@ from aurora_mysql.sql.context.required_privileges import mark_metadata_only
 from aurora_mysql.sql.functions.builtins import is_builtin
 from aurora_mysql.sql.parse.bare_calls import mark_view_text
 from aurora_mysql.sql.parse.ddl.printer import backtick, replace_spans
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import OFFSET
 from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -82,7 +83,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
         spec.definer = get_current_definer(plan_ctx) if altered is None else altered.definer
         require_definer_privilege(plan_ctx, spec.definer)
     check_text(definition)
-    tree = parse_one_mysql(definition)
+    tree = fold_names(parse_one_mysql(definition), plan_ctx.catalog)
     if tree.find(exp.Into) is not None:
         raise mysql_error(ER.VIEW_SELECT_CLAUSE, "INTO")
     _mark_own_tables(tree)
@@ -183,7 +184,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
         str(run.services.variables.get("character_set_client", run.ctx)),
         run.ctx.settings.collation_connection,
     )
-    if reads_table(parse_view_definition(view), key, catalog):
+    if reads_table(parse_view_definition(view, catalog), key, catalog):
         raise mysql_error(ER.NO_SUCH_TABLE, *key)  # a view cannot reference itself
     if view.check_option != "NONE" and not is_updatable(view, run.ctx, run.services):
         raise mysql_error(ER.VIEW_NONUPD_CHECK, *key)
@@ -192,7 +193,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
 
 def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]:
     """Validate the SELECT. Return the view's column names and the SELECT with its stars expanded."""
-    tree = parse_one_mysql(spec.definition)
+    tree = fold_names(parse_one_mysql(spec.definition), run.catalog)
     if tree.find(exp.Parameter, exp.SessionParameter) is not None:
         raise mysql_error(ER.VIEW_SELECT_VARIABLE)
     for node in tree.find_all(exp.Table):
@@ -203,7 +204,7 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
     result_names = [c.name for c in describe_query(tree, inner, names=resolved)]
     names = spec.columns or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
-    definition = _expand_stars(spec.definition, selects, resolved)
+    definition = _expand_stars(spec.definition, selects, resolved, run.catalog)
     if run.database and run.resolve_schema(spec.database) != run.database:
         definition = _qualify_names(run, definition)
     return tuple(names), mark_view_text(definition, tree)
@@ -211,7 +212,7 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
 
 def _qualify_names(run: DdlRun, definition: str) -> str:
     """Add the current database to the tables and stored functions, which a view looks up in its own database."""
-    tree = parse_one_mysql(definition, with_offsets=True)
+    tree = fold_names(parse_one_mysql(definition, with_offsets=True), run.catalog)
     skipped = {"dual", *(cte.alias.lower() for cte in tree.find_all(exp.CTE))}
     names: list[exp.Expression] = []
     for table in tree.find_all(exp.Table):
@@ -252,12 +253,11 @@ def _list_outer_selects(tree: exp.Expression) -> list[exp.Select]:
     return [node for node in nodes if isinstance(node, exp.Select)]
 
 
-def _expand_stars(definition: str, selects: Sequence[exp.Select], resolved: ResolvedNames) -> str:
+def _expand_stars(definition: str, selects: Sequence[exp.Select], resolved: ResolvedNames, catalog: Catalog) -> str:
     """Return `definition` with the stars of `selects` expanded, because a view keeps its first columns."""
+    tree = fold_names(parse_one_mysql(definition, with_offsets=True), catalog)
     edits = []
-    for select, located in zip(
-        selects, _list_outer_selects(parse_one_mysql(definition, with_offsets=True)), strict=True
-    ):
+    for select, located in zip(selects, _list_outer_selects(tree), strict=True):
         columns = [column for _, _, column in resolved.entries.get(id(select), ()) if column is not None]
         # The star that stands for TABLE or VALUES is not in the text.
         items = [(item.this if isinstance(item, exp.Column) else item, item) for item in located.expressions]

@@ -24,7 +24,7 @@ def plan_text(statement: Statement, plan_ctx: PlanContext) -> Plan:
     kind, words = find_kind(statement.type, statement.tokens)
     if kind.takes_statement:
         return _PLANNERS[kind.planner](statement, plan_ctx)
-    cur = TokenCursor.from_sql(statement.text)
+    cur = TokenCursor.from_sql(statement.text, folds_names=plan_ctx.catalog.lower_case_table_names)
     if not kind.planner:
         raise cur.syntax_error()
     cur.expect_word(*words)

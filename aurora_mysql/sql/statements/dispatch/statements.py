@@ -15,6 +15,7 @@ from aurora_mysql.sql.bind.output import EXACT, RETURNED
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.into_targets import mark_program_targets
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
@@ -85,6 +86,7 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
 
 def _parse(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expression:
     tree, pinned = parse_fingerprint(shape, text)
+    fold_names(tree, plan_ctx.catalog)
     plan_ctx.pinned_params |= pinned
     plan_ctx.placeholders = shape.placeholders
     if "/*+" in shape.key:
@@ -134,7 +136,8 @@ def plan_explanation(statement: Statement, plan_ctx: PlanContext) -> Plan:
     if len(words) > at + 2 and words[at] == "FORMAT" and words[at + 1] == "=":
         form, at = words[at + 2].strip("'\""), at + 3
     if len(words) <= at or words[at] not in PARAMETERIZED_STATEMENTS:
-        return plan_describe(TokenCursor.from_sql(statement.text), plan_ctx)
+        cur = TokenCursor.from_sql(statement.text, folds_names=plan_ctx.catalog.lower_case_table_names)
+        return plan_describe(cur, plan_ctx)
     if form not in ("TRADITIONAL", "TREE", "JSON"):
         raise mysql_error(ER.UNKNOWN_EXPLAIN_FORMAT, form)
     inner = split(join_with_hints(statement.tokens[at:]))[0]

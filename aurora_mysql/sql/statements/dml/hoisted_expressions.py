@@ -115,7 +115,7 @@ def _find_outermost(node: exp.Expression) -> exp.Expression:
 
 def _expand_view(view: View, node: exp.Table, plan_ctx: PlanContext) -> exp.Expression:
     """Return a derived table whose names and privileges are those of the view."""
-    query = parse_view_definition(view)
+    query = parse_view_definition(view, plan_ctx.catalog)
     _name_items(query, view.definition, plan_ctx)
     actor = (get_security_context(node) or INVOKER).enter_view(view)
     view_ctx = replace(plan_ctx, database=view.database)

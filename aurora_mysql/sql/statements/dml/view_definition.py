@@ -75,9 +75,9 @@ class FlattenedView:
         return column.copy()
 
 
-def parse_view_definition(view: View) -> exp.Expression:
+def parse_view_definition(view: View, catalog: Catalog) -> exp.Expression:
     """Parse the view's SELECT and qualify every table with its database."""
-    tree = parse_stored_view(view.definition, view.collation)
+    tree = parse_stored_view(view.definition, catalog, view.collation)
     cte_names = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
     for node in tree.find_all(exp.Table):
         is_stored = isinstance(node.this, exp.Identifier) and (node.this.quoted or node.name.lower() != "dual")
@@ -95,7 +95,7 @@ def reads_table(tree: exp.Expr, table: tuple[str, str], catalog: Catalog, databa
         if table in names:
             return True
         seen |= names
-        pending += [parse_view_definition(catalog.views[name]) for name in names if name in catalog.views]
+        pending += [parse_view_definition(catalog.views[name], catalog) for name in names if name in catalog.views]
     return False
 
 
@@ -104,7 +104,11 @@ def list_merged_names(view: View, catalog: Catalog) -> list[tuple[str, str]]:
     names = [(view.database, view.name)]
     for name in names:
         inner = catalog.views.get(name)
-        if inner and inner.algorithm != "TEMPTABLE" and isinstance(select := parse_view_definition(inner), exp.Select):
+        if (
+            inner
+            and inner.algorithm != "TEMPTABLE"
+            and isinstance(select := parse_view_definition(inner, catalog), exp.Select)
+        ):
             names.extend({(node.text("db"), node.name) for node in _list_merged_tables(select)} - set(names))
     return names
 
@@ -124,7 +128,8 @@ def is_updatable(view: View, ctx: SessionContext, services: InstanceServices) ->
 
 def _lacks_merged_table(view: View, services: InstanceServices) -> bool:
     """Return True if `view` has the form of an updatable view, but one of its tables no longer exists."""
-    select, catalog = parse_view_definition(view), services.engine.catalog
+    catalog = services.engine.catalog
+    select = parse_view_definition(view, catalog)
     if view.algorithm == "TEMPTABLE" or not isinstance(select, exp.Select):
         return False
     keys = {(node.text("db"), node.name) for node in _list_merged_tables(select) if node.text("db")}
@@ -145,7 +150,7 @@ def _flatten(
 ) -> FlattenedView | None:
     """Flatten the last view of `path`, which has the views above it first."""
     view, catalog = path[-1], plan_ctx.catalog
-    select = plan_ctx.track_temporary(parse_view_definition(view))
+    select = plan_ctx.track_temporary(parse_view_definition(view, plan_ctx.catalog))
     if view in path[:-1] or view.algorithm == "TEMPTABLE" or not isinstance(select, exp.Select):
         return None
     nodes, actor = _list_merged_tables(select), caller.enter_view(view)

@@ -144,7 +144,7 @@ PROCEDURES: dict[str, Callable[[list[str], PlanContext], Plan]] = {
 def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan the tokens after CALL for a built-in procedure. `rds_procedures` has those that are not in this module."""
     start = cur.position
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     planner = PROCEDURES.get(name.lower())
     if planner is None or (database or plan_ctx.database).lower() != "mysql":
         cur.position = start

@@ -8,6 +8,7 @@ from dataclasses import replace
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
+from aurora_mysql.catalog.name_case import FOLDED_NAME_COLLATION
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
@@ -15,6 +16,7 @@ from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor
@@ -34,12 +36,14 @@ def like_matcher(pattern: str, *, is_binary: bool = False) -> Callable[[str], bo
 
 
 class WhereFilter:
-    """A condition on a result with `columns`, of which the one at the position `binary` is case-sensitive."""
+    """A condition on a result with `columns`, of which the one at the position `binary` compares as table names do."""
 
     def __init__(self, cur: TokenCursor, columns: Sequence[tuple[str, ColumnType]], binary: int | None) -> None:
         """Parse the rest of the statement. Raises 1054 or 1064."""
         kinds = [
-            replace(kind, collation=f"{kind.charset}_bin") if at == binary else kind
+            replace(kind, collation=FOLDED_NAME_COLLATION if cur.folds_names else f"{kind.charset}_bin")
+            if at == binary
+            else kind
             for at, (_, kind) in enumerate(columns)
         ]
         self._table = Table(0, "", "result", tuple(Column(f"#{at}", kind) for at, kind in enumerate(kinds)))
@@ -63,7 +67,7 @@ class WhereFilter:
     ) -> list[Row]:
         plan_ctx = make_runtime_context(services, ctx)
         with plan_ctx.planning():
-            condition = RowExpression(self._condition.copy(), self._table, plan_ctx)
+            condition = RowExpression(fold_names(self._condition.copy(), plan_ctx.catalog), self._table, plan_ctx)
         check_required(plan_ctx.catalog, ctx, plan_ctx.needs.collect())
         texts = [column.type.collation is not None for column in self._table.columns]
         stored = [tuple([_to_stored(*pair) for pair in zip(row, texts, strict=True)]) for row in rows]

@@ -59,10 +59,11 @@ class ShowPlan:
 def parse_filter(cur: TokenCursor, plan: ShowPlan, column: int = 0, *, is_binary: bool = False) -> ShowPlan:
     """Parse an optional trailing LIKE or WHERE and set it as the plan's filter. LIKE applies to `column`.
 
-    `is_binary` makes that column case-sensitive, as the names of databases and tables are.
+    `is_binary` makes that column compare as the names of databases and tables do.
     """
     if cur.accept_word("LIKE"):
-        plan.set_like(column, like_matcher(cur.expect_string(), is_binary=is_binary))
+        pattern = cur.expect_string()
+        plan.set_like(column, like_matcher(cur.fold(pattern) if is_binary else pattern, is_binary=is_binary))
     elif cur.accept_word("WHERE"):
         plan.parse_where(cur, column if is_binary else None)
     cur.expect_end()

@@ -74,7 +74,7 @@ def create_trigger_text(trigger: Trigger) -> str:
 
 def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW CREATE PROCEDURE, FUNCTION, TRIGGER or EVENT, with the cursor at the name. Raises 1305, 1360, 1539."""
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     cur.expect_end()
     database = database or plan_ctx.database
     if not database:
@@ -276,7 +276,7 @@ def _plan_show_create_event(database: str, name: str, plan_ctx: PlanContext) -> 
 
 def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW EVENTS, with the cursor after those keywords. Raises 1046, 1044."""
-    database = (cur.expect_ident() if cur.accept_any("FROM", "IN") else "") or plan_ctx.database
+    database = (cur.expect_database() if cur.accept_any("FROM", "IN") else "") or plan_ctx.database
     if not database:
         raise mysql_error(ER.NO_DB_ERROR)
     plan_ctx.require("EVENT", database)

@@ -49,7 +49,7 @@ from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 
 def parse_from_clause(cur: TokenCursor) -> str:
     """Parse an optional ``FROM|IN name``. Return '' if it is absent."""
-    return cur.expect_ident() if cur.accept_any("FROM", "IN") else ""
+    return cur.expect_database() if cur.accept_any("FROM", "IN") else ""
 
 
 def append_pattern(heading: str, cur: TokenCursor) -> str:
@@ -172,7 +172,7 @@ def resolve_table(
         )
     relation = plan_ctx.services.system_tables.find(database, name[1])
     if relation is not None:
-        return [Column(n, t) for n, t in relation.columns]
+        return [Column(n, t) for n, t in relation.list_columns(catalog)]
     if resolved is None:
         if database not in catalog.databases and database not in SYSTEM_DATABASES:
             raise mysql_error(ER.BAD_DB_ERROR, database)
@@ -278,7 +278,7 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW CREATE, with the cursor after those keywords."""
     if cur.accept_any("DATABASE", "SCHEMA"):
         guard = " /*!32312 IF NOT EXISTS*/" if cur.accept_word("IF", "NOT", "EXISTS") else ""
-        name = resolve_database(plan_ctx, cur.expect_ident(), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_use)
+        name = resolve_database(plan_ctx, cur.expect_database(), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_use)
         cur.expect_end()
         database = plan_ctx.catalog.databases.get(name)
         charset = database.charset if database is not None else "utf8mb4"

@@ -159,7 +159,7 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
         table_locks.unlock_tables(engine, ctx)
         table_locks.release_global_read_lock(engine, ctx)
     elif keyword == "LOCK" and words[1:2] in (["TABLES"], ["TABLE"]):
-        read = partial(table_locks.parse_lock_tables, statement.text, ctx)
+        read = partial(table_locks.parse_lock_tables, statement.text, ctx, engine.catalog)
         requests = await asyncio.to_thread(read) if len(words) > _THREAD_PARSE_THRESHOLD else read()
         if engine.global_read_lock.is_held_by(ctx) and any(mode == "WRITE" for _, _, mode in requests):
             raise mysql_error(ER.CANT_UPDATE_WITH_READLOCK)

@@ -29,9 +29,9 @@ TableLockRequest = tuple[str, str, str]
 _MAX_ATTEMPTS = 20
 
 
-def parse_lock_tables(text: str, ctx: SessionContext) -> list[TableLockRequest]:
+def parse_lock_tables(text: str, ctx: SessionContext, catalog: Catalog) -> list[TableLockRequest]:
     """Parse ``LOCK TABLES t [[AS] alias] {READ [LOCAL] | [LOW_PRIORITY] WRITE}, ...``. Raises 1064 or 1046."""
-    cur = TokenCursor.from_sql(text)
+    cur = TokenCursor.from_sql(text, folds_names=catalog.lower_case_table_names)
     cur.expect_word("LOCK")
     cur.expect_any("TABLES", "TABLE")
     requests: list[TableLockRequest] = []
@@ -157,7 +157,7 @@ def _base_tables(catalog: Catalog, view: View, user: SecurityContext) -> list[tu
     """Return the base tables that `view` reads, including through other views, each with its security context."""
     security_ctx = user.enter_view(view)
     tables: list[tuple[SecurityContext, tuple[str, str]]] = []
-    for database, name in list_table_names(view.definition):
+    for database, name in list_table_names(view.definition, catalog):
         key = (database or view.database, name)
         inner = catalog.views.get(key)
         if inner is not None and inner is not view:

@@ -54,7 +54,7 @@ def plan_event(cur: TokenCursor, plan_ctx: PlanContext, operation: str, definer:
     if operation == "DROP":
         return _plan_drop(cur, plan_ctx)
     if_not_exists = operation == "CREATE" and cur.accept_word("IF", "NOT", "EXISTS")
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     start = cur.position
     spec = _parse_clauses(cur, alter=operation == "ALTER")
     if operation == "ALTER" and cur.position == start:
@@ -88,7 +88,7 @@ def _parse_clauses(cur: TokenCursor, *, alter: bool) -> EventSpec:
         spec.changes["preserve"] = not cur.accept_word("NOT")
         cur.expect_word("PRESERVE")
     if alter and cur.accept_word("RENAME", "TO"):
-        spec.rename = cur.expect_name()
+        spec.rename = cur.expect_program_name()
     if cur.accept_word("ENABLE"):
         spec.changes["status"] = "ENABLED"
     elif cur.accept_word("DISABLE"):
@@ -254,7 +254,7 @@ def _disable_if_replicated(run: DdlRun, event: Event) -> Event:
 
 def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if_exists = cur.accept_word("IF", "EXISTS")
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     cur.expect_end()
     plan_ctx.require("EVENT", database or plan_ctx.database)
 

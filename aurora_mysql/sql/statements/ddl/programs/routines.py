@@ -47,7 +47,9 @@ def plan_routine(text: str, written: str, plan_ctx: PlanContext) -> Plan:
     Raises:
         MySQLError: 1064, and errors in the body.
     """
-    cur = TokenCursor.from_sql(text, backslash_escapes=plan_ctx.settings.backslash_escapes)
+    cur = TokenCursor.from_sql(
+        text, backslash_escapes=plan_ctx.settings.backslash_escapes, folds_names=plan_ctx.catalog.lower_case_table_names
+    )
     operation = cur.next().upper
     definer = get_current_definer(plan_ctx)
     if operation in ("CREATE", "ALTER") and cur.accept_word("DEFINER"):
@@ -100,7 +102,7 @@ def _parse_characteristics(cur: TokenCursor) -> dict[str, object]:
 
 def _plan_create_routine(cur: TokenCursor, source: WrittenText, plan_ctx: PlanContext, kind: str, definer: str) -> Plan:
     if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     if kind == "FUNCTION" and cur.peek_word("RETURNS"):
         raise unsupported("loadable functions")
     parameters = source.read_parameters()
@@ -159,7 +161,7 @@ def _build_creator_grants(
 
 
 def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     options = _parse_characteristics(cur)
     cur.expect_end()
     plan_ctx.require("ALTER ROUTINE", database or plan_ctx.database, routine_level(kind, name))
@@ -181,7 +183,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
 
 def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanContext, definer: str) -> Plan:
     if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     timing = cur.accept_any("BEFORE", "AFTER")
     event = cur.accept_any("INSERT", "UPDATE", "DELETE")
     if timing is None or event is None:
@@ -190,7 +192,7 @@ def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
     table_database, table_name = cur.expect_name()
     cur.expect_word("FOR", "EACH", "ROW")
     order = cur.accept_any("FOLLOWS", "PRECEDES")
-    other = cur.expect_name()[1] if order is not None else ""
+    other = cur.expect_program_name()[1] if order is not None else ""
     body = source.keep_body(remaining_body(cur))
     plan_ctx.require("TRIGGER", table_database or database or plan_ctx.database, table_name)
 
@@ -235,7 +237,7 @@ def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
 
 def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
     if_exists = cur.accept_word("IF", "EXISTS")
-    database, name = cur.expect_name()
+    database, name = cur.expect_program_name()
     cur.expect_end()
     if kind == "TRIGGER":
         return _plan_drop_trigger(plan_ctx, database, name, if_exists)

@@ -12,7 +12,7 @@ import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
-from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -27,6 +27,7 @@ from aurora_mysql.sql.context.wide_decimals import forcing_wide_decimals
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.default_keyword import is_default
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -95,7 +96,9 @@ def _choose_decimals(load: _LoadStatement, ctx: SessionContext) -> AbstractConte
 
 
 def _parse(text: str, plan_ctx: PlanContext) -> _LoadStatement:
-    cursor = TokenCursor.from_sql(text, backslash_escapes=plan_ctx.settings.backslash_escapes)
+    cursor = TokenCursor.from_sql(
+        text, backslash_escapes=plan_ctx.settings.backslash_escapes, folds_names=plan_ctx.catalog.lower_case_table_names
+    )
     cursor.expect_word("LOAD")
     if cursor.peek_word("XML"):
         raise unsupported("LOAD XML")
@@ -135,7 +138,7 @@ def _parse(text: str, plan_ctx: PlanContext) -> _LoadStatement:
         if not cursor.accept_any("LINES", "ROWS"):
             raise cursor.syntax_error()
     fields = _parse_fields(cursor, table)
-    assignments = _parse_assignments(cursor, table)
+    assignments = _parse_assignments(cursor, table, plan_ctx.catalog)
     cursor.expect_end()
     # As in MySQL, LOCAL implies IGNORE, because the server can't stop a client that is sending a file.
     ignore = handling == "IGNORE" or (local and handling is None)
@@ -161,7 +164,7 @@ def _parse_fields(cursor: TokenCursor, table: Table) -> list[Column | str]:
     return fields or list(table.visible_columns)
 
 
-def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, exp.Expression]]:
+def _parse_assignments(cursor: TokenCursor, table: Table, catalog: Catalog) -> list[tuple[Column, exp.Expression]]:
     if not cursor.accept_word("SET"):
         return []
     assignments: list[tuple[Column, exp.Expression]] = []
@@ -181,7 +184,7 @@ def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, 
                 depth += (token.text == "(") - (token.text == ")")
             cursor.position += 1
         source = cursor.text_between(start, cursor.position)
-        tree = parse_one_mysql(f"SELECT {source}")
+        tree = fold_names(parse_one_mysql(f"SELECT {source}"), catalog)
         assignments.append((bind_written_column(table, name), tree.expressions[0].pop()))
         if not cursor.accept_op(","):
             return assignments

@@ -13,6 +13,7 @@ from aurora_mysql.sql.access.privileges import SELECT_S3_ROLE
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
@@ -64,6 +65,7 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
     inner = split(query, backslash=backslash)[0]
     shape = parameterize(inner)
     tree, _ = parse_fingerprint(shape, inner.text)
+    fold_names(tree, plan_ctx.catalog)
     plan_ctx.params = shape.params
     plan_ctx.require(SELECT_S3_ROLE if s3_target else "FILE")
     if s3_target:

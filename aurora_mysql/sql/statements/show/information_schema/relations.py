@@ -45,6 +45,14 @@ _BINARY_COLUMNS = word_set("""
     EVENT_OBJECT_SCHEMA EVENT_OBJECT_TABLE ACTION_STATEMENT ACTION_TIMING EVENT_SCHEMA EVENT_DEFINITION EVENT_COMMENT
     PARTITION_EXPRESSION PARTITION_DESCRIPTION PARTITION_COMMENT
 """)
+#: See `SystemTable.name_columns`. MySQL includes the names of a table's parts, which queries combine with its own.
+_NAME_COLUMNS = word_set("""
+    CATALOG_NAME SCHEMA_NAME TABLE_CATALOG TABLE_SCHEMA TABLE_NAME CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME
+    COLUMN_NAME INDEX_SCHEMA INDEX_NAME REFERENCED_TABLE_SCHEMA REFERENCED_TABLE_NAME REFERENCED_COLUMN_NAME
+    UNIQUE_CONSTRAINT_CATALOG UNIQUE_CONSTRAINT_SCHEMA UNIQUE_CONSTRAINT_NAME VIEW_CATALOG VIEW_SCHEMA VIEW_NAME
+    SPECIFIC_CATALOG SPECIFIC_SCHEMA ROUTINE_CATALOG ROUTINE_SCHEMA TRIGGER_CATALOG TRIGGER_SCHEMA EVENT_OBJECT_CATALOG
+    EVENT_OBJECT_SCHEMA EVENT_OBJECT_TABLE EVENT_CATALOG EVENT_SCHEMA PARTITION_NAME SUBPARTITION_NAME
+""")
 
 
 def _finish(name: str, relation: SystemTable) -> SystemTable:
@@ -57,7 +65,7 @@ def _finish(name: str, relation: SystemTable) -> SystemTable:
         (column, replace(kind, collation="utf8mb3_bin") if column in _BINARY_COLUMNS else kind)
         for column, kind in relation.columns
     ]
-    return replace(relation, columns=columns)
+    return replace(relation, columns=columns, name_columns=_NAME_COLUMNS)
 
 
 _BY_DATABASE: dict[str, dict[str, SystemTable]] = {
