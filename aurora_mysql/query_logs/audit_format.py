@@ -68,8 +68,6 @@ AuditItem = tuple[StatementRecord, AuditFilter] | ConnectionEvent
 class AuditFormat:
     """Formats ``timestamp,serverhost,username,host,connectionid,queryid,operation,database,'object',retcode``."""
 
-    banner = b""
-
     def __init__(self, server_id: str) -> None:
         self._server = escape_name(server_id)
         self._table_fields: dict[object, list[str]] = {}

@@ -45,7 +45,7 @@ class LogFiles:
 class LogWriter:
     """Appends entries to a log, whose files take about `max_bytes` together. Only one thread may use it.
 
-    Each file starts with `banner`. `before_delete` is called with each file that rotation is about to delete.
+    Each file starts with what `get_banner` returns. `before_delete` gets each file that rotation is about to delete.
     Invariant: an entry is never split between files, and nothing is appended after an incomplete write.
     """
 
@@ -53,10 +53,11 @@ class LogWriter:
         self,
         files: LogFiles,
         max_bytes: int,
-        banner: bytes = b"",
+        get_banner: Callable[[], bytes] = bytes,
         before_delete: Callable[[Path], None] = lambda path: None,
     ) -> None:
-        self._files, self._max_bytes, self._banner, self._before_delete = files, max_bytes, banner, before_delete
+        self._files, self._max_bytes, self._before_delete = files, max_bytes, before_delete
+        self._get_banner = get_banner
         self._file_bytes = max_bytes // _FILES_PER_LOG
         self._descriptor: int | None = None
         self._header = b""
@@ -85,7 +86,7 @@ class LogWriter:
         descriptor = self._open()
         offset = os.fstat(descriptor).st_size
         if not offset:
-            data = b"".join((self._banner, data))
+            data = b"".join((self._get_banner(), data))
         if (root := self._files.root) is not None:
             if offset:
                 data = frames.encode_frame(root, self._header, offset, data)

@@ -19,7 +19,7 @@ _MAX_HEADER_CHARS = 1024
 _ACCESS_DENIED = (ER.DBACCESS_DENIED_ERROR, ER.ACCESS_DENIED_ERROR, ER.ACCOUNT_HAS_BEEN_LOCKED)
 
 
-def _format_banner(port: int, server_version: str) -> bytes:
+def format_banner(port: int, server_version: str) -> bytes:
     """Return the lines that start a file. Log parsers recognize the first one by "/" and "mysqld, Version"."""
     return (
         f"/aurora-mysql/mysqld, Version: {server_version} (aurora-mysql {__version__}). started with:\n"
@@ -45,9 +45,6 @@ def count_rows_examined(record: StatementRecord) -> int:
 
 class SlowFormat:
     """Formats the entries of the slow log. Each entry names its database, so that it can be read on its own."""
-
-    def __init__(self, port: int, server_version: str) -> None:
-        self.banner = _format_banner(port, server_version)
 
     def format(self, records: Iterable[StatementRecord]) -> Iterator[bytes]:
         for record in records:
@@ -78,9 +75,6 @@ def _format_host(host: str) -> str:
 
 class GeneralFormat:
     """Formats the entries of the general log, one line each."""
-
-    def __init__(self, port: int, server_version: str) -> None:
-        self.banner = _format_banner(port, server_version)
 
     def format(self, items: Iterable[StatementRecord | ConnectionEvent]) -> Iterator[bytes]:
         for item in items:

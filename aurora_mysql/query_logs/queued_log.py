@@ -21,9 +21,7 @@ _WRITE_BYTES = 256 << 10
 
 
 class LogFormat(Protocol):
-    """Turns queued items into entries. `banner` starts each file."""
-
-    banner: bytes
+    """Turns queued items into entries."""
 
     def format(self, items: Iterable[Any]) -> Iterator[bytes]: ...
 

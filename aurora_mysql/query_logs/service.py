@@ -16,7 +16,7 @@ from aurora_mysql.query_logs.audit_format import AuditFilter, AuditFormat
 from aurora_mysql.query_logs.cloudwatch import CloudWatchClient, LogExport, run_exports
 from aurora_mysql.query_logs.deadlocks import log_deadlock
 from aurora_mysql.query_logs.files import LogFiles, LogWriter
-from aurora_mysql.query_logs.mysql_formats import GeneralFormat, SlowFormat, count_rows_examined
+from aurora_mysql.query_logs.mysql_formats import GeneralFormat, SlowFormat, count_rows_examined, format_banner
 from aurora_mysql.query_logs.queued_log import LogFormat, QueuedLog
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.statement_record import DUCKDB, StatementRecord
@@ -60,16 +60,15 @@ class QueryLogs:
     def __init__(self, services: InstanceServices, options: LogOptions) -> None:
         self._services, self._options = services, options
         self._loop = asyncio.get_running_loop()
-        server_id, port = services.cluster.server_id, services.cluster.port
+        server_id = services.cluster.server_id
         self._client = CloudWatchClient(
             options.cluster_name, server_id, region=options.region, endpoint=options.endpoint
         )
-        server_version = services.variables.global_value("version")
         self._audit_format = AuditFormat(server_id)
         formats: dict[str, LogFormat] = {
             AUDIT: self._audit_format,
-            SLOW: SlowFormat(port, server_version),
-            GENERAL: GeneralFormat(port, server_version),
+            SLOW: SlowFormat(),
+            GENERAL: GeneralFormat(),
         }
         self.logs: dict[str, QueuedLog] = {}
         self.exports: dict[str, LogExport] = {}
@@ -77,7 +76,7 @@ class QueryLogs:
             files = LogFiles(options.directory, name, options.root)
             export = self.exports[name] = LogExport(files, self._client.put)
             export.is_enabled = name in options.exports
-            writer = LogWriter(files, options.max_bytes, formats[name].banner, export.count_unsent)
+            writer = LogWriter(files, options.max_bytes, partial(self._format_banner, name), export.count_unsent)
             self.logs[name] = QueuedLog(name, formats[name], writer)
         self._audit_filter: AuditFilter | None = None
         self._batch_timer: asyncio.TimerHandle | None = None
@@ -98,6 +97,10 @@ class QueryLogs:
         services.engine.locks.deadlock_listeners.append(partial(log_deadlock, services))
         services.variables.watch(self._read_variables)
         self._read_variables()
+
+    def _format_banner(self, name: str) -> bytes:
+        services = self._services
+        return b"" if name == AUDIT else format_banner(services.cluster.port, services.engine_version.server_version)
 
     # -- settings -----------------------------------------------------------------------------------------------
 

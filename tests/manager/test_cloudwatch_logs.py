@@ -121,7 +121,9 @@ def test_tokens_of_a_stream_lead_both_ways_and_survive_rotation(shop):
 def test_entries_of_several_lines_are_one_event_and_a_long_one_is_cut(shop):
     time = dt.datetime.fromtimestamp(START_MS / 1000, dt.UTC).strftime("%Y-%m-%dT%H:%M:%S")
     entries = [f"# Time: {time}.00{n}000Z\nSELECT\n\t'{'x' * size}';" for n, size in enumerate((1, 1000, 1))]
-    open_log(shop, kind="slowquery", banner=b"a banner\n").append([f"{entry}\n".encode() for entry in entries])
+    open_log(shop, kind="slowquery", get_banner=lambda: b"a banner\n").append(
+        [f"{entry}\n".encode() for entry in entries]
+    )
     assert get_messages(search(shop, logGroupName="/aws/rds/cluster/shop/slowquery")) == entries
     lines = [f"{time}.001Z INFO old", f"{time}.002Z ERROR stuck\n  a stack", f"{time}.003Z INFO {'x' * 300_000}"]
     path = shop.cluster.directory.log("shop-1")
