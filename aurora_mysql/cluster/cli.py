@@ -16,11 +16,13 @@ from pathlib import Path
 from typing import NoReturn
 
 import aurora_mysql
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.cluster.commands.background import StartOptions, is_detached, start_detached
 from aurora_mysql.cluster.commands.backup import BackupCommands, join_relative_times
 from aurora_mysql.cluster.commands.backup_verify import BackupVerifyCommand
 from aurora_mysql.cluster.commands.bucket import BucketCommands
 from aurora_mysql.cluster.commands.copy import CopyCommands
+from aurora_mysql.cluster.commands.engine_version import change_engine_version
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.commands.help import add_help_commands
 from aurora_mysql.cluster.commands.key import KeyCommands
@@ -45,6 +47,7 @@ from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import find_data_dir, load_config
+from aurora_mysql.cluster.state.config_text_rules import normalize_engine_version
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import find_managed_config
 from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
@@ -147,6 +150,9 @@ def _build_parser() -> argparse.ArgumentParser:
     reader = command("reader", _reader, "Add or remove a reader.")
     reader.add_argument("action", choices=("add", "remove"))
     reader.add_argument("id", nargs="?", help="the reader to remove (default: the last one)")
+    text = "Upgrade the running cluster to a later MySQL version. This can't be undone."
+    engine = command("engine-version", partial(change_engine_version, _call_supervisor), text)
+    engine.add_argument("version", type=normalize_engine_version, choices=ENGINE_VERSIONS, help="the new version")
     FleetCommands(_load_config, _call_supervisor).add_to(command)
     CopyCommands(_call_supervisor).add_to(command)
     backups = BackupCommands(_load_config, _call_supervisor)
@@ -174,6 +180,12 @@ def _add_creation_options(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(show_warnings=True)
     text = "number of readers, 0 to 15 (default: as before; in a new cluster 2, or 0 on each of several machines)"
     parser.add_argument("--readers", type=int, metavar="N", help=text)
+    text = "MySQL version of a new cluster (default: from the configuration, or 8.0)"
+    parser.add_argument("--engine-version", type=normalize_engine_version, choices=ENGINE_VERSIONS, help=text)
+    text = "1 makes a new cluster ignore the case of database and table names (default: from the configuration, or 0)"
+    parser.add_argument("--lower-case-table-names", type=int, choices=(0, 1), help=text)
+    # These abbreviations of --encrypted would otherwise be ambiguous.
+    parser.add_argument("--e", "--en", dest="encrypted", action="store_true", default=None, help=argparse.SUPPRESS)
     parser.add_argument("--encrypted", action="store_true", default=None, help="encrypt a new cluster (needs --key)")
     parser.add_argument("--key", help="encryption key, local:/path/to/file.key or kms:KEY[?...]; implies --encrypted")
     token = parser.add_mutually_exclusive_group()
@@ -202,6 +214,8 @@ def _load_config(options: argparse.Namespace) -> ClusterConfig:
     for name, setting in (("encrypted", "encrypted"), ("key", "encryption_key")):
         overrides[setting] = getattr(options, name, None) if options.run in (_start, _init) else None
     for name in ("port", "reader_port", "routing_port", "postgresql_port", "manager_port"):
+        overrides[name] = getattr(options, name, None)
+    for name in ("engine_version", "lower_case_table_names"):
         overrides[name] = getattr(options, name, None)
     warn = _print_warning if getattr(options, "show_warnings", False) else None
     options.show_warnings = False  # a command may load the configuration several times

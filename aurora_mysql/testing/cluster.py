@@ -32,6 +32,9 @@ class TemporaryCluster:
     Args:
         readers: The number of reader instances. :meth:`failover` needs at least one.
         database: The name of the empty database that the endpoints connect to.
+        engine_version: "8.0" or "8.4". The default is that of `config`, or 8.0.
+        lower_case_table_names: With 1, the case of database and table names is ignored. The default is that of
+            `config`, or 0.
         config: The contents of a configuration file, in TOML.
         parent_dir: Where to create the temporary directory. The default is the system's location for temporary files.
         timeout_s: The limit for each wait and each command, after which ClusterError is raised.
@@ -42,11 +45,17 @@ class TemporaryCluster:
         *,
         readers: int = 1,
         database: str = "test",
+        engine_version: str | None = None,
+        lower_case_table_names: int | None = None,
         config: str = "",
         parent_dir: str | os.PathLike[str] | None = None,
         timeout_s: float = 60.0,
     ) -> None:
-        self._readers = readers
+        self._start_options = [f"--readers={readers}"]
+        if engine_version is not None:
+            self._start_options.append(f"--engine-version={engine_version}")
+        if lower_case_table_names is not None:
+            self._start_options.append(f"--lower-case-table-names={int(lower_case_table_names)}")
         self._database = database
         self._config = config
         self._parent_dir = None if parent_dir is None else Path(parent_dir)
@@ -75,7 +84,10 @@ class TemporaryCluster:
         if self._process is not None:
             raise ClusterError("the cluster is already running")
         self._process = ClusterProcess(
-            readers=self._readers, config=self._config, admin_password=self._admin_password, parent_dir=self._parent_dir
+            start_options=self._start_options,
+            config=self._config,
+            admin_password=self._admin_password,
+            parent_dir=self._parent_dir,
         )
         try:
             self._process.wait_until_ready(self._timeout_s)

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from aurora_mysql.testing import watchdog
@@ -35,7 +35,9 @@ def wait_until(condition: Callable[[], bool], timeout_s: float, description: str
 class ClusterProcess:
     """The processes and files of one cluster. The constructor starts them, and :meth:`close` removes them."""
 
-    def __init__(self, *, readers: int, config: str, admin_password: str, parent_dir: Path | None) -> None:
+    def __init__(
+        self, *, start_options: Sequence[str], config: str, admin_password: str, parent_dir: Path | None
+    ) -> None:
         self._directory = Path(tempfile.mkdtemp(prefix="aurora-mysql-", dir=parent_dir)).resolve()
         self.data_dir = self._directory / "data"
         self._output_path = self._directory / "start.log"
@@ -47,7 +49,7 @@ class ClusterProcess:
         self._environment["AURORA_MYSQL_MANAGER"] = "off"
         self._environment.pop("NOTIFY_SOCKET", None)
         self._environment["AURORA_MYSQL_ADMIN_PASSWORD"] = admin_password
-        start = (*_CLI, "start", *self._options, "--port", "0", "--reader-port", "0", "--readers", str(readers))
+        start = (*_CLI, "start", *self._options, "--port", "0", "--reader-port", "0", *start_options)
         try:
             config_path.write_text(config, encoding="utf-8")
             with self._output_path.open("ab") as output:

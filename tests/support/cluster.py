@@ -102,6 +102,11 @@ class Cluster:
                 ready.set()
         ready.set()
 
+    @property
+    def output(self) -> str:
+        """What the last `start` has printed."""
+        return "\n".join(self._lines)
+
     def address(self, endpoint: str = "cluster") -> str:
         return "{}:{}".format(*self.endpoints[endpoint])
 

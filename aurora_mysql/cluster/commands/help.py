@@ -25,8 +25,12 @@ SAMPLES = {
 #: command -> example command lines, without the program's name.
 EXAMPLES = {
     "": ("start --detach", "client -e 'SELECT VERSION()'", "status", "stop", "help restore"),
-    "start": ("start", "start --detach --port 3316 --reader-port 3317 --readers 1", "start --address 10.0.0.1"),
-    "init": ("init --readers 1", "init --token-file join-token"),
+    "start": (
+        "start --engine-version 8.4",
+        "start --detach --port 3316 --reader-port 3317 --readers 1",
+        "start --address 10.0.0.1",
+    ),
+    "init": ("init --engine-version 8.4 --lower-case-table-names 1", "init --token-file join-token"),
     "restart": ("restart", "restart --config new.toml"),
     "reload": ("reload", "reload --config new.toml"),
     "stop": ("stop --data-dir /var/lib/aurora-mysql/data",),
@@ -42,6 +46,7 @@ EXAMPLES = {
     ),
     "failover": ("failover", "failover --target instance-2"),
     "reader": ("reader add", "reader remove instance-3"),
+    "engine-version": ("engine-version 8.4",),
     "upgrade": ("upgrade",),
     "verify": ("verify", "verify shop shop.item"),
     "logs": ("logs audit", "logs slow --instance instance-1", "logs general --follow"),

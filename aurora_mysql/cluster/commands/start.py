@@ -20,6 +20,7 @@ from aurora_mysql.cluster.commands.background import (
     discard_output,
     is_detached,
 )
+from aurora_mysql.cluster.commands.engine_version import format_engine, list_ignored_settings
 from aurora_mysql.cluster.fleet.etcd import check_etcd
 from aurora_mysql.cluster.fleet.fleet import Fleet
 from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
@@ -27,10 +28,12 @@ from aurora_mysql.cluster.fleet.join import NodeOptions, Token, bootstrap_first_
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.fleet.token_source import TokenSource
 from aurora_mysql.cluster.fork_server import ForkServer
+from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import set_up_logging
 from aurora_mysql.cluster.process.paused_state import PausedState
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import OFF, ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, ClusterState, DataDir
@@ -152,6 +155,7 @@ async def start(
     await asyncio.wait((running, ready), return_when=asyncio.FIRST_COMPLETED)
     progress.cancel()
     if ready.done() and not stop.is_set():
+        await _print_engine(supervisor, config, output)
         output(f"cluster endpoint: {format_endpoint(config.host, state.port)}")
         output(f"reader endpoint: {format_endpoint(config.reader_host, state.reader_port)}")
         if state.routing_port:
@@ -181,6 +185,18 @@ async def start(
     node_dir.check_member()
     if supervisor.suspended and supervisor.key_monitor is not None:
         raise KeyUnavailableError(f"the cluster was already suspended: {supervisor.key_monitor.reason}")
+
+
+async def _print_engine(supervisor: Supervisor, config: ClusterConfig, output: Callable[[str], None]) -> None:
+    """Print the engine version that this machine's instances have, and warn about settings that contradict it."""
+    for member in sorted(supervisor.group.members.values(), key=lambda member: not member.is_writer):
+        # The last heartbeat may predate a new cluster's first commit.
+        report = await try_call_process(supervisor.directory, member.id, InstanceRpc.status())
+        if report is not None and "engine" in report:
+            output(f"engine version: {format_engine(report['engine'])}")
+            for warning in list_ignored_settings(config, report["engine"]):
+                _print_progress(f"aurora-mysql: warning: {warning}")
+            return
 
 
 async def _report_progress(supervisor: Supervisor, stop: asyncio.Event) -> None:
@@ -284,6 +300,7 @@ async def _prepare(
     state.medium.claim(state.cluster_id)
     if fresh:
         output(f"new cluster in {directory.root}")
+        state.initial_settings = config.select_initial()
         directory.save_password(password, root)
         if keyring is not None:
             open_keyrings(directory).write(keyring)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from aurora_mysql.cluster.commands.engine_version import format_engine
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.process.status_document import (
     CopyDocument,
@@ -92,6 +93,9 @@ def format_status(document: StatusDocument) -> str:
     if postgresql := endpoints.get("postgresql"):
         lines.append(_format_field("postgresql", f"{postgresql} (readers: {endpoints['postgresql_reader']})"))
     lines.append(_format_field("cluster id", document["cluster_id"]))
+    writer_first = sorted(document["instances"], key=lambda item: item["role"] != "writer")
+    if engine := next(filter(None, (item.get("engine") for item in writer_first)), None):
+        lines.append(_format_field("engine version", format_engine(engine)))
     if modes := [mode for item in document["instances"] for mode in item.get("modes", ())]:
         lines.append(_format_field("modes", ", ".join(modes)))
     if encryption["enabled"]:

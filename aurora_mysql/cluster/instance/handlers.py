@@ -14,6 +14,7 @@ from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
 from aurora_mysql.cluster.instance.client_access import ClientAccess
 from aurora_mysql.cluster.instance.cluster_view import InstanceView
 from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.engine_version import upgrade_engine
 from aurora_mysql.cluster.instance.internal_sql import run_internal_sql
 from aurora_mysql.cluster.instance.log_position import raise_counters, read_log_position
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
@@ -109,6 +110,7 @@ class InstanceRequests:
             WriterRpc.copy_cancel.bind(self._cancel_replacement),
             WriterRpc.reset_administrator.bind(self._reset_administrator),
             WriterRpc.set_password.bind(self._set_password),
+            WriterRpc.upgrade_engine.bind(self._upgrade_engine),
             WriterRpc.log_position.bind(self._read_log_position),
             WriterRpc.pause_events.bind(self._pause_events),
             WriterRpc.assigned_globals.bind(self._list_assigned_globals),
@@ -207,6 +209,10 @@ class InstanceRequests:
 
     async def _set_password(self, user: str, password: str) -> AccountResult:
         return {"user": await self._role_changes.require_term().set_password(user, password)}
+
+    async def _upgrade_engine(self, major_version: str) -> bool:
+        self._role_changes.require_term()
+        return await upgrade_engine(self._instance.engine, major_version)
 
     async def _read_log_position(self, with_counters: bool) -> LogPosition:
         return await read_log_position(self._instance, with_counters)

@@ -41,6 +41,12 @@ class InstanceReporter:
         }
         if instance.accepts_clients:  # gateways and routers send clients as soon as they learn this port
             report["passed_port"] = self._routing.port
+        if engine is not None and (catalog := engine.catalog).version:  # the first commit sets these
+            report["engine"] = {
+                "version": catalog.engine_version.major,
+                "server_version": catalog.engine_version.server_version,
+                "lower_case_table_names": int(catalog.lower_case_table_names),
+            }
         writer: WriterReport = {} if (term := self._role.term) is None else term.report()
         return {**report, **self._report_caches(), **writer}
 

@@ -13,11 +13,11 @@ from aurora_mysql.backup.continuous import BackupOptions, ContinuousBackup
 from aurora_mysql.backup.origin_copy import OriginCopier
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.accounts import Grant, User
-from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.engine_version import store_initial_settings
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.process.instance_report import WriterReport
 from aurora_mysql.cluster.process.instance_rpc import CopyResult, ReplacementResult
@@ -177,7 +177,7 @@ class WriterTerm:
         instance.engine.on_durable = self._publish
         self.stream_port = await self.stream.start()
         if not instance.engine.catalog.users:
-            await self._store_initial_settings()
+            await store_initial_settings(instance.engine, instance.config, instance.state)
             await self.reset_administrator()
         await self._create_built_in_roles()
         if interrupted:
@@ -191,16 +191,6 @@ class WriterTerm:
         self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
         if self.lease is not None:
             self.enable_multi_node()
-
-    async def _store_initial_settings(self) -> None:
-        """Store the engine version and lower_case_table_names, unless the cluster has committed something before."""
-        config = self._instance.config
-        engine = self._instance.engine
-        delta = CatalogDelta.for_new_cluster(
-            ENGINE_VERSIONS[config.engine_version], lower_case_table_names=bool(config.lower_case_table_names)
-        )
-        if engine.catalog.version == 0 and delta != CatalogDelta():
-            await engine.schema.commit(SessionContext(0, INTERNAL_USER), delta, ())
 
     async def _create_built_in_roles(self) -> None:
         """Create the roles that a new cluster, or one from an earlier release, lacks."""

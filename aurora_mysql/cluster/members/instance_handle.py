@@ -245,6 +245,7 @@ class InstanceHandle:
             "memory": self.heartbeat.get("memory"),
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
             "modes": self.heartbeat.get("modes", []) if self.is_writer else [],
+            "engine": self.heartbeat.get("engine"),
             "tier": self.spec.tier,
             "resources": self.heartbeat.get("resources"),
             "endpoint": format_endpoint(self.spec.host, self.spec.port),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypedDict
 
-from aurora_mysql.cluster.process.status_document import InstanceResources, Role
+from aurora_mysql.cluster.process.status_document import EngineStatus, InstanceResources, Role
 
 if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.replication.replica.service import ReplicationErrorDocument
@@ -68,6 +68,7 @@ class InstanceReport(CacheReport, WriterReport, total=False):
     checkpoint_wanted: bool
     checkpoint_rank: int
     passed_port: int
+    engine: EngineStatus
     catching_up: bool
     accepts_links: bool
     hydrating: bool

@@ -272,6 +272,10 @@ class WriterRpc(Protocol):
         """Create or reset the account `user`@'%' with all privileges."""
 
     @method
+    def upgrade_engine(self, *, major_version: str) -> bool:
+        """Give the cluster a later engine version. Return False if it has that version already."""
+
+    @method
     def log_position(self, *, with_counters: bool) -> LogPosition:
         """Return the end of the binary log."""
 

@@ -79,6 +79,7 @@ def _instance_status(name: str, is_running: bool, report: InstanceReport | None)
         "state": report["state"],
         "applied_lsn": report["applied_lsn"],
         "lag_ms": report["lag_ms"],
+        "engine": report.get("engine"),
     }
 
 

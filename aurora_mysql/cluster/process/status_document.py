@@ -37,6 +37,14 @@ class InstanceResources(TypedDict):
     threads: int
 
 
+class EngineStatus(TypedDict):
+    """An instance has read these properties of the cluster from its data. `version` is "8.0" or "8.4"."""
+
+    version: str
+    server_version: str
+    lower_case_table_names: int
+
+
 class InstanceSummary(TypedDict):
     """This is what is known of an instance even without a supervisor."""
 
@@ -58,6 +66,7 @@ class InstanceStatus(InstanceSummary, total=False):
     memory: dict[str, int] | None
     replication_error: ReplicationErrorDocument | None
     modes: Sequence[str]
+    engine: EngineStatus | None
     tier: int
     resources: InstanceResources | None
     endpoint: str

@@ -12,7 +12,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
 from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION
 from aurora_mysql.cluster.state import config_text_rules as rules
@@ -79,6 +79,13 @@ class InstanceSpec:
     metrics_port: int = 0
 
 
+class InitialSettings(TypedDict, total=False):
+    """These settings become properties of a new cluster's data."""
+
+    engine_version: str
+    lower_case_table_names: int
+
+
 @dataclass(frozen=True, slots=True)
 class ClusterConfig:
     """These are the values of all settings. The field names are stored in run/config.json."""
@@ -93,8 +100,8 @@ class ClusterConfig:
         check=rules.check_engine_version,
         is_restored=False,
     )
-    """The MySQL version of a new cluster: "8.0" or "8.4". An existing cluster keeps its version until you run
-    `aurora-mysql engine-version`."""
+    """The MySQL version of a new cluster: "8.0" or "8.4". An existing cluster keeps its version until you
+    [upgrade it](operate/engine-versions.md)."""
     lower_case_table_names: int = CLUSTER.add(0, between=(0, 1), is_restored=False)
     """With 1, a new cluster stores the names of databases and tables in lower case, and accepts them in any case. The
     value is fixed when the cluster is created."""
@@ -470,6 +477,15 @@ class ClusterConfig:
         heirs = (Heirs.ALL, Heirs.OPEN) if is_open else (Heirs.ALL,)
         given = (setting for name, setting in SETTINGS.items() if name in self.said)
         return [(setting, getattr(self, setting.name)) for setting in given if setting.heirs in heirs]
+
+    def select_initial(self) -> InitialSettings:
+        """Return the initial settings that the file or the command line gives."""
+        settings = InitialSettings()
+        if "engine_version" in self.said:
+            settings["engine_version"] = self.engine_version
+        if "lower_case_table_names" in self.said:
+            settings["lower_case_table_names"] = self.lower_case_table_names
+        return settings
 
     def select_for(self, options_class: type) -> dict[str, Any]:
         """Return the settings for which the dataclass of a lower layer has a field of the same name."""

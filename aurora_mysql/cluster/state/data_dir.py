@@ -31,7 +31,7 @@ from pathlib import Path
 from typing import IO, NotRequired, TypedDict, Unpack
 
 from aurora_mysql import __version__
-from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
+from aurora_mysql.cluster.state.config import ClusterConfig, InitialSettings, InstanceSpec
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
@@ -76,6 +76,7 @@ class ClusterState:
         root_key_id: the id of the root key; empty if the cluster is not encrypted.
         chosen_ports: which of `port`, `reader_port` and `routing_port` were picked automatically.
         machine: this machine's name in a multi-machine cluster.
+        initial_settings: what the cluster's creator chose. Only the first writer reads them.
         instance_prefix: the prefix of this machine's instance ids.
         routing_port, postgresql_port, postgresql_reader_port: 0 if the endpoint is off. Each has a file of its own.
         formats: see format_activation.py. Its keys are stored at the top level.
@@ -96,6 +97,7 @@ class ClusterState:
     routing_port: int = 0
     postgresql_port: int = 0
     postgresql_reader_port: int = 0
+    initial_settings: InitialSettings = field(default_factory=InitialSettings)
     formats: FormatState = field(default_factory=FormatState)
 
 
@@ -295,6 +297,8 @@ class DataDir:
     def save(self, state: ClusterState) -> None:
         document = {"format_version": FORMAT_VERSION, **dataclasses.asdict(state), "medium": state.medium.to_dict()}
         ports = {self.root / file: document.pop(name) for name, file in _PORT_FILES.items()}
+        if not state.initial_settings:  # earlier releases reject the key
+            del document["initial_settings"]
         if not state.machine:
             del document["machine"], document["instance_prefix"]
         del document["formats"]

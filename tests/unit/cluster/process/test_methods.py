@@ -33,7 +33,8 @@ WIRE_NAMES = {
         collect(below_lsn,data_bytes) found_volume() cancel_postgresql(key)
         run_sql(sql,params,max_rows,database,account,variables)""",
     WriterRpc: """backtrack(to,id,kept_user) backtrack_state() copy_replace(copy,path,az) copy_cancel()
-        reset_administrator() set_password(user,password) log_position(with_counters)
+        reset_administrator() set_password(user,password)
+        upgrade_engine(major_version) log_position(with_counters)
         pause_events(duration_s,wait_s) assigned_globals() raise_counters(counters)""",
     SupervisorRpc: """status() volume() measure(local) load(selection,local) routes(pid,applied) failover(target)
         claim_bucket(backend,local) instance_add(id,host,port,tier) instance_remove(id,only_reader) instance_reboot(id)
