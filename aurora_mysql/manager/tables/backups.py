@@ -12,6 +12,7 @@ class InheritedParameters(TypedDict, total=False):
     DatabaseName: str
     Engine: str
     EngineVersion: str
+    LowerCaseTableNames: bool
     BackupRetentionPeriod: int
     StorageEncrypted: bool
     KmsKeyId: str

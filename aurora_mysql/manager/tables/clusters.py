@@ -92,6 +92,8 @@ class ClusterAttributes(ClusterOptions, ClusterIdentity, total=False):
     Port: int
     #: The port of the MySQL endpoint of a cluster whose engine is PostgreSQL. AWS has no such member.
     MysqlPort: int
+    #: Whether the data has lower_case_table_names=1. AWS has no such member.
+    LowerCaseTableNames: bool
     MasterUsername: str
     MasterUserSecret: MasterUserSecret
     DatabaseName: str
@@ -208,6 +210,13 @@ class ReportedPause(TypedDict, total=False):
     reasons: list[str]
 
 
+class PreviousVersion(TypedDict):
+    """A cluster had this EngineVersion until the API upgraded its major version."""
+
+    name: str
+    until_s: float
+
+
 class Modifiable(TypedDict, total=False):
     """The keys of both clusters' and instances' records."""
 
@@ -222,6 +231,7 @@ class ClusterFeatures(Modifiable, total=False):
 
     source: Source
     last_writer: str
+    previous_version: PreviousVersion
     machines: Machines
     #: The name of the final snapshot of a cluster that is being deleted.
     final_snapshot: str | None

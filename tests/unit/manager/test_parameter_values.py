@@ -83,8 +83,8 @@ def test_the_default_formula_gives_the_connection_limits_of_aurora():
 @pytest.mark.parametrize(
     ("name", "text", "message"),
     [
-        ("lower_case_table_names", "1", "Only 0 is supported. .*case-sensitive"),
-        ("lower_case_table_names", "{DBInstanceVCPU/2}", "Only 0"),
+        ("lower_case_table_names", "2", "Allowed values are 0-1"),
+        ("lower_case_table_names", "{DBInstanceVCPU/2}", "Allowed values are 0-1"),
         ("replicate-do-db", "shop", "CHANGE REPLICATION FILTER"),
         ("default_table_encryption", "1", "whole cluster"),
         ("password_require_current", "1", "Only 0"),

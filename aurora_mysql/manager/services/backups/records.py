@@ -13,7 +13,7 @@ from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.backups.inherited_guards import collect_guards
 from aurora_mysql.manager.services.rds.names import format_arn, resolve_name
-from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD, require_status
+from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD, UPGRADE_ENGINE, require_status
 from aurora_mysql.manager.tables.backups import (
     ExportRecord,
     Inherited,
@@ -30,6 +30,7 @@ ARN_KIND, EVENT_SOURCE = "cluster-snapshot", "db-cluster-snapshot"
 #: The ids of recently deleted snapshots, whose files may still exist.
 DELETED_SNAPSHOTS: Final = "rds.deleted_snapshots"
 _MAX_DELETED = 1000
+_INHERITED_OPERATIONS = (SET_PASSWORD, CREATE_DATABASE, UPGRADE_ENGINE)
 #: The tasks that export to Parquet, by identifier in lower case. An unfinished one has a `source` too.
 EXPORT_TASKS: Final = "rds.export_tasks"
 NAME: Final = "DBClusterSnapshotIdentifier"
@@ -81,7 +82,7 @@ def collect_inherited(cluster: ClusterRecord) -> Inherited:
     """
     return {
         "parameters": select_fields(InheritedParameters, cluster["attributes"]),
-        "operations": [op for op in cluster["operations"] if op["kind"] in (SET_PASSWORD, CREATE_DATABASE)],
+        "operations": [op for op in cluster["operations"] if op["kind"] in _INHERITED_OPERATIONS],
     }
 
 

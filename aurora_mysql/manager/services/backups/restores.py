@@ -33,6 +33,7 @@ from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.descriptions import describe_clusters
 from aurora_mysql.manager.services.rds.engines import MYSQL
 from aurora_mysql.manager.services.rds.events import record_event
+from aurora_mysql.manager.services.rds.major_versions import find_version_at, prepare_restored
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.records import find_cluster
@@ -110,7 +111,9 @@ async def restore_to_point_in_time(call: Call) -> Params:
             raise ApiError("InvalidDBClusterStateFault", f"Another cluster has just taken the name {name}.")
         described, guards = current["attributes"], collect_guards(manager, current)
         # The operations that were pending before `until_us` are those that the restored data may lack.
-        record = _add_restored_cluster(call, document, collect_inherited(original), guards, source, {})
+        inherited = collect_inherited(original)
+        inherited["parameters"]["EngineVersion"] = find_version_at(original, until_us / 1e6)
+        record = _add_restored_cluster(call, document, inherited, guards, source, {})
         if is_clone:
             record["attributes"]["CloneGroupId"] = described.setdefault("CloneGroupId", str(uuid.uuid4()))
     return {"DBCluster": (await describe_clusters(manager, document, [record]))[0]}
@@ -152,6 +155,7 @@ def _add_restored_cluster(
         params["StorageEncrypted"] = True
     record = add_cluster(call, document, params, source)
     record["operations"][:0] = inherited["operations"]
+    prepare_restored(document, record, inherited["parameters"]["EngineVersion"], is_requested="EngineVersion" in given)
     for message in messages:
         record_event(document, "db-cluster", record["attributes"]["DBClusterIdentifier"], ["notification"], message)
     return record

@@ -18,6 +18,7 @@ from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.services.backups import records
 from aurora_mysql.manager.services.backups.records import NAME
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.major_versions import find_version_at
 from aurora_mysql.manager.services.rds.names import resolve_name
 from aurora_mysql.manager.services.rds.new_cluster import MAX_CLUSTERS
 from aurora_mysql.manager.services.rds.records import find_by_resource_id
@@ -140,6 +141,9 @@ def _adopt(manager: Manager, document: Document, cluster: ClusterRecord, snapsho
             "PercentProgress": 100,
             "SnapshotCreateTime": snapshot.created_us / 1e6,
         }
+        version = find_version_at(cluster, snapshot.created_us / 1e6)
+        record["attributes"]["EngineVersion"] = version
+        record["inherits"]["parameters"]["EngineVersion"] = version
         is_encrypted = bool(snapshot.root)  # an imported or copied snapshot has a key of its own
         record["attributes"]["StorageEncrypted"] = record["inherits"]["parameters"]["StorageEncrypted"] = is_encrypted
         records.store_record(manager, document, records.choose_adopted_name(document, record), record, "manual")

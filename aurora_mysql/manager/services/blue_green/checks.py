@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from aurora_mysql.cluster.process.instance_rpc import LogPosition, WriterRpc
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.services.blue_green.statements import read_replica_status, run_sql
-from aurora_mysql.manager.services.rds.engines import POSTGRESQL
+from aurora_mysql.manager.services.rds.engines import MYSQL, POSTGRESQL, get_mysql_version
+from aurora_mysql.manager.tables.clusters import ClusterAttributes
 from aurora_mysql.manager.tables.deployments import Deployment
 from aurora_mysql.replication.source.unlogged import ACCOUNTS, POSTGRESQL_DEFINITIONS, SKIPPED
 
@@ -62,11 +63,20 @@ def describe_replication_failure(status: Mapping[str, object], deployment: Deplo
     return "Green's replication is stopped. Run START REPLICA on green"
 
 
+def describe_downgrade(blue: ClusterAttributes, green: ClusterAttributes) -> str:
+    """Report that blue has been upgraded beyond green's major version, or return ""."""
+    version = blue["EngineVersion"]
+    if blue["Engine"] == MYSQL and get_mysql_version(version) > get_mysql_version(green["EngineVersion"]):
+        return f"Blue has been upgraded to {version}. Upgrade green too"
+    return ""
+
+
 async def find_defect(deployment: Deployment, blue: ClusterRef, green: ClusterRef) -> str:
     """Return a reason that doesn't go away by waiting, or ""."""
     unlogged = (await fetch_position(blue))["unlogged"]
     return (
         describe_unlogged(deployment["unlogged"], unlogged, blue.attributes["Engine"])
+        or describe_downgrade(blue.attributes, green.attributes)
         or describe_replication_failure(await read_replica_status(green), deployment)
         or ("Blue follows an external source. Stop that replication first" if await is_following(blue) else "")
     )

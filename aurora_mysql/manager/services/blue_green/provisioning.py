@@ -31,6 +31,7 @@ from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import name_default_group
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.instances import MAX_NAME_CHARS, add_instance
+from aurora_mysql.manager.services.rds.major_versions import queue_upgrade
 from aurora_mysql.manager.services.rds.names import add_suffix, format_arn
 from aurora_mysql.manager.services.rds.new_cluster import add_cluster
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances, queue_operation
@@ -111,6 +112,7 @@ def _add_cluster(call: Call, document: Document, blue: ClusterRecord, suffix: st
     green = add_cluster(named, document, params | {"DBClusterParameterGroupName": group}, source)
     own, version = select_fields(ClusterIdentity, green["attributes"]), green["attributes"]["EngineVersion"]
     green["attributes"] |= {**copy.deepcopy(model), **own, "EngineVersion": version}
+    queue_upgrade(document, green, model["EngineVersion"])
     if "is_auto_pause_on" in blue:
         green["is_auto_pause_on"] = blue["is_auto_pause_on"]
     _copy_windows(blue, green)

@@ -15,6 +15,7 @@ from aurora_mysql.manager.services.ec2.groups import list_attached_ids
 from aurora_mysql.manager.services.parameter_groups.groups import get_instance_group, is_default_group
 from aurora_mysql.manager.services.rds.classes import compute_resources
 from aurora_mysql.manager.services.rds.lifecycle import request_restart
+from aurora_mysql.manager.services.rds.major_versions import update_default_groups
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.tables.clusters import ClusterIdentity, ClusterRecord, InstanceIdentity, InstanceRecord
 from aurora_mysql.manager.tables.deployments import Deployment, Member
@@ -93,6 +94,7 @@ def carry_settings(document: Document, deployment: Deployment) -> None:
             for name in list_newer(member["baseline"], wanted, read_settings(document, member["green"])):
                 _copy_setting(document, member, name, wanted.get(name))
             member["baseline"] = advance_baseline(member["baseline"], wanted, read_settings(document, member["green"]))
+    update_default_groups(document, green)
     for instance, size, tier in zip(instances, sizes, tiers, strict=True):
         attributes = instance["attributes"]
         if compute_resources(attributes["DBInstanceClass"], green["attributes"]) != size:

@@ -12,8 +12,10 @@ from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.tags import remove_tags
+from aurora_mysql.manager.services.parameter_groups.compatibility import check_group_users, is_lower_case
 from aurora_mysql.manager.services.parameter_groups.definitions import (
     CLUSTER_ONLY,
+    LOWER_CASE,
     PARAMETERS,
     check_name,
     describe_default,
@@ -117,6 +119,7 @@ async def modify_group(kind: GroupKind, call: Call) -> Params:
         raise InvalidParameter("Parameters must not be empty.")
     async with call.manager.store.change() as document:
         record = _find_changeable(kind, document, name)
+        was_lower_case = is_lower_case(record)
         for parameter in call.params["Parameters"]:
             variable, text = check_name(parameter.get("ParameterName", "")), parameter.get("ParameterValue")
             if text is None:
@@ -127,7 +130,7 @@ async def modify_group(kind: GroupKind, call: Call) -> Params:
             _remove_variable(record, get_variable_name(variable))
             method = _set_apply_method(record, variable, parameter)
             record["parameters"][variable] = {"text": text, "value": value, "method": method}
-        _record_change(kind, document, name)
+        _finish_change(kind, document, name, was_lower_case=was_lower_case)
     return {kind.name_member: name}
 
 
@@ -137,13 +140,14 @@ async def reset_group(kind: GroupKind, call: Call) -> Params:
         raise ApiError("InvalidParameterCombination", "Specify either ResetAllParameters or Parameters.")
     async with call.manager.store.change() as document:
         record = _find_changeable(kind, document, name)
+        was_lower_case = is_lower_case(record)
         if not parameters:
             record |= {"parameters": {}, "deferred": []}
         for parameter in parameters or ():
             variable = check_name(parameter.get("ParameterName", ""))
             _set_apply_method(record, variable, parameter)
             record["parameters"].pop(variable, None)
-        _record_change(kind, document, name)
+        _finish_change(kind, document, name, was_lower_case=was_lower_case)
     return {kind.name_member: name}
 
 
@@ -168,8 +172,12 @@ def _set_apply_method(record: ParameterGroup, variable: str, parameter: Params) 
     return method
 
 
-def _record_change(kind: GroupKind, document: Document, name: str) -> None:
-    if kind is INSTANCE_GROUPS:  # events have no source type for cluster groups
+def _finish_change(kind: GroupKind, document: Document, name: str, *, was_lower_case: bool) -> None:
+    if kind is CLUSTER_GROUPS:
+        check_group_users(document, name, was_lower_case=was_lower_case)
+    elif is_lower_case(kind.find(document, name)):
+        raise InvalidParameter(f"Only a DB cluster parameter group can set {LOWER_CASE}.")
+    else:  # events have no source type for cluster groups
         record_event(document, "db-parameter-group", name, ["configuration change"], "Parameters were updated")
 
 

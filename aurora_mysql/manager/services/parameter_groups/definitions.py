@@ -23,6 +23,8 @@ from aurora_mysql.sql.context.variables.variable_definitions import APPLIED, VAR
 from aurora_mysql.sql.context.variables.variable_values import validate_value
 
 MAX_VALUE_CHARS = 2048
+#: Only CreateDBCluster reads this parameter. Instances get its value from the data.
+LOWER_CASE = "lower_case_table_names"
 #: Only an instance can check mandatory roles, and the manager itself must be able to write to every cluster.
 _EXCLUDED = ("gtid_purged", "mandatory_roles", "transaction_read_only")
 #: The routing endpoint belongs to no instance, and must allow the same as all of them.
@@ -36,6 +38,7 @@ _SETTABLE = {
     },
     **define_static(Effect.HARMLESS, TUNING),
     **define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE),
+    LOWER_CASE: Variable(APPLIED, 0, "global", high=1, is_static=True),
     # SET warns that it encrypts nothing, but a group has no way to warn.
     "default_table_encryption": replace(VARIABLES["default_table_encryption"], effect=Effect.DEFAULT_ONLY),
 }
@@ -47,7 +50,6 @@ _ROLE_ARN = re.compile(r"(arn:[a-z-]+:iam::[0-9]{12}:role/[!-~]+)?")
 #: By the start of a variable's name, what to know if a value is refused.
 _ADVICE = {
     "default_table_encryption": "Encryption is a setting of the whole cluster.",
-    "lower_case_table_names": "Names of databases and tables are always case-sensitive.",
     "replicate_": "Use CHANGE REPLICATION FILTER.",
     "ssl_cipher": "List at least one of them. The ciphers of TLS 1.3 belong in tls_ciphersuites.",
     "tls_": "List at least one of them.",
@@ -72,7 +74,7 @@ def check_name(text: str) -> str:
 def has_formula(name: str, text: str) -> bool:
     """Return True if a parameter's value depends on the instance."""
     is_numeric = name in PARAMETERS and not isinstance(PARAMETERS[name].default, str)
-    return is_numeric and formulas.is_formula(_translate(name, text))
+    return is_numeric and name != LOWER_CASE and formulas.is_formula(_translate(name, text))
 
 
 def _translate(name: str, text: str) -> str:
@@ -131,7 +133,7 @@ def describe_default(name: str) -> Params:
         "ParameterValue": format_value(variable.default),
         "Description": _describe_effect(get_variable_name(name)),
         "Source": "engine-default",
-        "ApplyType": "dynamic",
+        "ApplyType": "static" if name == LOWER_CASE else "dynamic",
         "DataType": _DATA_TYPES[type(variable.default)],
         "AllowedValues": _format_allowed_values(name) or None,
         "IsModifiable": True,
@@ -141,6 +143,8 @@ def describe_default(name: str) -> Params:
 
 def _describe_effect(name: str) -> str:
     subject, effect = f"The {'system variable' if name in VARIABLES else 'option'} {name}", PARAMETERS[name].effect
+    if name == LOWER_CASE:
+        return f"{subject}, which is fixed when a cluster is created"
     if name == "binlog_format":
         return f"{subject}, which turns the binary log on unless it is OFF"
     if effect is Effect.DEFAULT_ONLY:

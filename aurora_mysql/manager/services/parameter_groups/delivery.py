@@ -10,7 +10,13 @@ from aurora_mysql.cluster.state.group_parameters import ParameterEntry, Paramete
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.models import Params
-from aurora_mysql.manager.services.parameter_groups.definitions import get_variable_name, has_formula, parse_value
+from aurora_mysql.manager.services.parameter_groups.compatibility import check_cluster_group, check_instance_group
+from aurora_mysql.manager.services.parameter_groups.definitions import (
+    LOWER_CASE,
+    get_variable_name,
+    has_formula,
+    parse_value,
+)
 from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
 from aurora_mysql.manager.services.parameter_groups.formulas import Inputs
 from aurora_mysql.manager.services.parameter_groups.groups import (
@@ -71,6 +77,7 @@ def _merge(inputs: Inputs, *groups: ParameterGroup) -> ParameterEntry:
         own = {get_variable_name(name): entry for name, entry in group["parameters"].items()}
         entries |= own
         deferred = (deferred - own.keys()) | set(map(get_variable_name, group["deferred"]))
+    entries.pop(LOWER_CASE, None)
     formulas = {name: entry["text"] for name, entry in entries.items() if has_formula(name, entry["text"])}
     values = {name: entry["value"] for name, entry in entries.items()}
     values |= {name: parse_value(name, text, inputs) for name, text in formulas.items()}
@@ -81,13 +88,13 @@ def _merge(inputs: Inputs, *groups: ParameterGroup) -> ParameterEntry:
 def _check_cluster(change: hooks.Change[ClusterRecord]) -> None:
     name = change.record["attributes"]["DBClusterParameterGroup"]
     change.authorize_group(CLUSTER_GROUPS.arn_kind, CLUSTER_GROUPS.name_member, name)
-    CLUSTER_GROUPS.find(change.document, name, "DBClusterParameterGroupNotFoundFault")
+    check_cluster_group(change, CLUSTER_GROUPS.find(change.document, name, "DBClusterParameterGroupNotFoundFault"))
 
 
 def _check_instance(change: hooks.Change[InstanceRecord]) -> None:
     name = get_instance_group(change.record["attributes"])
     change.authorize_group(INSTANCE_GROUPS.arn_kind, INSTANCE_GROUPS.name_member, name)
-    INSTANCE_GROUPS.find(change.document, name)
+    check_instance_group(change, INSTANCE_GROUPS.find(change.document, name))
 
 
 async def _fetch_status(cluster: ClusterRef, instance: str, group: ParameterGroup) -> str:

@@ -59,7 +59,7 @@ class GroupKind:
         return f"{self.shape}Name"
 
     def list_groups(self, document: Document) -> dict[str, ParameterGroup]:
-        """Return the groups. As in AWS, PostgreSQL's default ones are listed only while they are in use."""
+        """Return the groups. Except for MySQL 8.0's, the default ones are listed only while they are in use."""
         names = [DEFAULT_PARAMETER_GROUP, *self.list_users(document).values()]
         return {name: _build_default(name) for name in names if is_default_group(name)} | document[self.table]
 

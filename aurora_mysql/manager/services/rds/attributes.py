@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.rds.engines import (
     ENGINES,
     MYSQL,
-    MYSQL_VERSION,
     POSTGRESQL,
     find_default_version,
     get_family,
@@ -84,9 +84,10 @@ def check_password(password: str) -> str:
 
 
 def build_cluster_defaults(engine: str = MYSQL, version: str = "") -> ClusterAttributes:
-    """Raises InvalidParameter if the engine is not available."""
+    """Raises InvalidParameter if the engine or the version is not available."""
     installed = find_default_version(engine)
     identity: ClusterAttributes = {"Engine": engine, "EngineVersion": version or installed}
+    _check_engine(engine, dict(identity))
     return {
         **identity,
         "EngineMode": "provisioned",
@@ -138,8 +139,8 @@ def apply_cluster_parameters(attributes: ClusterAttributes, params: Params) -> N
         attributes["HttpEndpointEnabled"] = params["EnableHttpEndpoint"]
     if "EnablePerformanceInsights" in params:
         attributes["PerformanceInsightsEnabled"] = params["EnablePerformanceInsights"]
-    if attributes["EngineVersion"] == "8.0":
-        attributes["EngineVersion"] = MYSQL_VERSION
+    if attributes["EngineVersion"] in ENGINE_VERSIONS:
+        attributes["EngineVersion"] = ENGINE_VERSIONS[attributes["EngineVersion"]].api_name
     check_http_endpoint(attributes)
     if group := params.get("DBClusterParameterGroupName"):
         attributes["DBClusterParameterGroup"] = group.lower()

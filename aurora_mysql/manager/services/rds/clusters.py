@@ -32,6 +32,7 @@ from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.keys import check_key
 from aurora_mysql.manager.services.rds.lifecycle import request_restart
 from aurora_mysql.manager.services.rds.maintenance import split_changes
+from aurora_mysql.manager.services.rds.major_versions import check_upgrade, queue_upgrade
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.observer import Observer, find_writer, list_serving_readers
@@ -143,6 +144,7 @@ async def modify_db_cluster(call: Call) -> Params:
         record = _find(call, document)
         records.require_status(record, "available", "creating", "starting", "stopped", "failed")
         apply_cluster_parameters(copy.deepcopy(record["attributes"]), call.params)  # this checks what has to wait
+        check_upgrade(manager, record, call.params)
         if call.params.get(_INSTANCE_GROUP):
             _set_instance_groups(call, document, record)
         params = split_changes(document, record, call.params)
@@ -173,6 +175,7 @@ def _set_instance_groups(call: Call, document: Document, record: ClusterRecord) 
 def _apply_changes(call: Call, document: Document, record: ClusterRecord, params: Params) -> None:
     attributes, before = record["attributes"], record["attributes"].copy()
     apply_cluster_parameters(attributes, params)
+    queue_upgrade(document, record, before["EngineVersion"])
     instances = records.list_instances(document, attributes["DBClusterIdentifier"])
     if params.get("Port", attributes["Port"]) != attributes["Port"]:
         _change_port(record, instances, params["Port"])

@@ -20,6 +20,8 @@ from aurora_mysql.manager.tables.backups import SnapshotRecord
 from aurora_mysql.manager.tables.clusters import Backtrack, ClusterRecord, InstanceRecord
 from aurora_mysql.manager.tables.document import Document
 
+#: The attributes of a cluster for which AWS has no member.
+_HIDDEN = ("MysqlPort", "RoutingEndpoint", "LowerCaseTableNames")
 #: The members that an instance reports from its cluster.
 _INHERITED = [
     "EngineVersion",
@@ -137,7 +139,7 @@ def _describe_cluster(document: Document, cluster: ClusterRef, status: StatusDoc
         for name, instance in zip(names, instances, strict=True)
     ]
     return {
-        **{name: value for name, value in cluster.attributes.items() if name not in ("MysqlPort", "RoutingEndpoint")},
+        **{name: value for name, value in cluster.attributes.items() if name not in _HIDDEN},
         **({"PendingModifiedValues": describe_pending(record)} if "pending" in record else {}),
         "Status": derive_cluster_status(record, instances, status),
         "DBClusterMembers": members,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from functools import cache
 
-from aurora_mysql.catalog.engine_versions import MYSQL_80
+from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION, ENGINE_VERSIONS, MYSQL_80, EngineVersion
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.tables.clusters import ClusterAttributes
@@ -16,11 +16,13 @@ from aurora_mysql.util.postgresql_programs import VERSIONS, find_postgresql
 
 MYSQL, POSTGRESQL = ENGINES = "aurora-mysql", "aurora-postgresql"
 DEFAULT_PORTS = {MYSQL: 3306, POSTGRESQL: 5432}
-MYSQL_VERSION, MYSQL_FAMILY = MYSQL_80.api_name, MYSQL_80.family
+#: The family of a parameter group whose record names none.
+MYSQL_FAMILY = MYSQL_80.family
+MYSQL_FAMILIES = tuple(version.family for version in ENGINE_VERSIONS.values())
 #: The families of parameter groups.
-FAMILIES = (MYSQL_FAMILY, *(f"{POSTGRESQL}{major}" for major in sorted(VERSIONS)))
+FAMILIES = (*MYSQL_FAMILIES, *(f"{POSTGRESQL}{major}" for major in sorted(VERSIONS)))
 _VERSION_PATTERNS = {
-    MYSQL: r"8\.0(\.mysql_aurora\.3(\.[0-9]+){0,3})?",
+    MYSQL: r"8\.0(\.mysql_aurora\.3(\.[0-9]+){0,3})?|8\.4(\.mysql_aurora\.8\.4(\.[0-9]+){0,2})?",
     POSTGRESQL: rf"({'|'.join(map(str, VERSIONS))})(\.[0-9]+)?",
 }
 
@@ -29,7 +31,7 @@ _VERSION_PATTERNS = {
 def find_default_version(engine: str) -> str:
     """Return the version that the engine has here. Raises InvalidParameter if PostgreSQL's programs are missing."""
     try:
-        return MYSQL_VERSION if engine == MYSQL else str(find_postgresql().version)
+        return DEFAULT_ENGINE_VERSION.api_name if engine == MYSQL else str(find_postgresql().version)
     except ConfigError as error:
         raise InvalidParameter(f"The engine {engine} is not available: {error}.") from None
 
@@ -43,8 +45,13 @@ def covers_version(requested: str, current: str) -> bool:
     return f"{current}.".startswith(f"{requested}.")
 
 
+def get_mysql_version(name: str) -> EngineVersion:
+    """Return what a cluster with a valid EngineVersion runs. The minor version is only recorded."""
+    return ENGINE_VERSIONS[".".join(name.split(".")[:2])]
+
+
 def get_family(engine: str, version: str) -> str:
-    return MYSQL_FAMILY if engine == MYSQL else f"{POSTGRESQL}{version.partition('.')[0]}"
+    return get_mysql_version(version).family if engine == MYSQL else f"{POSTGRESQL}{version.partition('.')[0]}"
 
 
 def get_mysql_port(cluster: ClusterAttributes) -> int:

@@ -19,6 +19,7 @@ from aurora_mysql.manager.services.rds.attributes import build_cluster_defaults
 from aurora_mysql.manager.services.rds.classes import LOCAL
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.lifecycle import add_instance_record, remove_instance_record
+from aurora_mysql.manager.services.rds.major_versions import follow_writer
 from aurora_mysql.manager.services.rds.names import format_arn
 from aurora_mysql.manager.services.rds.new_cluster import list_zones
 from aurora_mysql.manager.services.rds.observer import Observer, index_members
@@ -48,6 +49,7 @@ async def sync_home(manager: Manager) -> None:
             record = document[CLUSTERS][cluster.identifier]
             _update_cluster(record, _read_config(manager), home.load())
             _update_instances(manager, document, record, status)
+    await follow_writer(manager, cluster)
 
 
 def _find_home(document: Document) -> ClusterRecord | None:

@@ -2,7 +2,7 @@
 
 Before the checks run, this package has stored these parameters in the attributes, without validating references:
 
-    DBClusterParameterGroupName          DBClusterParameterGroup, by default DEFAULT_PARAMETER_GROUP
+    DBClusterParameterGroupName          DBClusterParameterGroup, by default that of the engine version
     DBSubnetGroupName                    DBSubnetGroup, by default "default"
     VpcSecurityGroupIds                  VpcSecurityGroups, by default empty
     EnableIAMDatabaseAuthentication      IAMDatabaseAuthenticationEnabled

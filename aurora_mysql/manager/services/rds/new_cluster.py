@@ -43,7 +43,7 @@ def add_cluster(call: Call, document: Document, params: Params, source: Source) 
     """Add a cluster with the status "creating" inside a `store.change()`, and return its record. Raises ApiError.
 
     `params` are those of CreateDBCluster. A restore adds what the cluster inherits: MasterUsername, and perhaps
-    DatabaseName, StorageEncrypted and KmsKeyId. `source["kind"]` is a key of `hooks.SOURCES`.
+    DatabaseName, LowerCaseTableNames, StorageEncrypted and KmsKeyId. `source["kind"]` is a key of `hooks.SOURCES`.
     """
     manager, name = call.manager, check_identifier(params["DBClusterIdentifier"], "DBClusterIdentifier")
     if name in document[CLUSTERS]:
@@ -70,6 +70,8 @@ def add_cluster(call: Call, document: Document, params: Params, source: Source) 
     }
     if params.get("DatabaseName"):
         attributes["DatabaseName"] = params["DatabaseName"]
+    if params.get("LowerCaseTableNames"):
+        attributes["LowerCaseTableNames"] = True
     if params.get("StorageEncrypted"):
         attributes |= {"StorageEncrypted": True, "KmsKeyId": params.get("KmsKeyId") or format_default_key_id(manager)}
     record = document[CLUSTERS][name] = ClusterRecord(

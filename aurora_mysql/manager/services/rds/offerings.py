@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.manager.core.context import Call, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.models import Params
@@ -11,9 +12,9 @@ from aurora_mysql.manager.services.rds.classes import CLASS_NAMES
 from aurora_mysql.manager.services.rds.engines import (
     ENGINES,
     MYSQL,
-    POSTGRESQL,
     find_default_version,
     get_family,
+    get_mysql_version,
     is_version,
 )
 from aurora_mysql.manager.services.rds.new_cluster import list_zones
@@ -21,19 +22,42 @@ from aurora_mysql.manager.services.rds.new_cluster import list_zones
 SERVICE = Service("rds")
 
 _LICENSE = "general-public-license"
-_COMPATIBLE = {MYSQL: "MySQL 8.0", POSTGRESQL: "PostgreSQL"}
 
 
 def _list_versions(params: Params) -> list[tuple[str, str]]:
-    """Return the engine and the version that the request asks for. All versions of an engine run the same code here."""
+    """Return the engine with each version that the request asks for. The default version is the first."""
     if (engine := params.get("Engine") or MYSQL) not in ENGINES:
         return []
     try:
         installed = find_default_version(engine)
     except InvalidParameter:  # PostgreSQL's programs are missing
         return []
-    version = params.get("EngineVersion") or installed
-    return [(engine, installed if installed.startswith(version) else version)] * is_version(engine, version)
+    offered = [version.api_name for version in ENGINE_VERSIONS.values()] if engine == MYSQL else [installed]
+    if not (wanted := params.get("EngineVersion")):
+        return [(engine, version) for version in offered]
+    if not is_version(engine, wanted):
+        return []
+    return [(engine, next((version for version in offered if version.startswith(wanted)), wanted))]
+
+
+def _describe_version(engine: str, version: str) -> str:
+    compatible = f"MySQL {get_mysql_version(version).major}" if engine == MYSQL else "PostgreSQL"
+    return f"aurora-mysql (compatible with {compatible})"
+
+
+def _list_upgrade_targets(engine: str, version: str) -> list[Params]:
+    return [
+        {
+            "Engine": engine,
+            "EngineVersion": target.api_name,
+            "Description": _describe_version(engine, target.api_name),
+            "AutoUpgrade": False,
+            "IsMajorVersionUpgrade": True,
+            "SupportedEngineModes": ["provisioned"],
+        }
+        for target in ENGINE_VERSIONS.values()
+        if engine == MYSQL and target > get_mysql_version(version)
+    ]
 
 
 @SERVICE.action(
@@ -49,9 +73,9 @@ async def describe_db_engine_versions(call: Call) -> Params:
             "MajorEngineVersion": get_family(engine, version).removeprefix(engine),
             "DBParameterGroupFamily": get_family(engine, version),
             "DBEngineDescription": "Aurora MySQL" if engine == MYSQL else "Aurora PostgreSQL",
-            "DBEngineVersionDescription": f"aurora-mysql (compatible with {_COMPATIBLE[engine]})",
+            "DBEngineVersionDescription": _describe_version(engine, version),
             "Status": "available",
-            "ValidUpgradeTarget": [],
+            "ValidUpgradeTarget": _list_upgrade_targets(engine, version),
             "ExportableLogTypes": list(LOG_TYPES),
             "SupportedEngineModes": ["provisioned"],
             "SupportsLogExportsToCloudwatchLogs": True,
@@ -63,6 +87,8 @@ async def describe_db_engine_versions(call: Call) -> Params:
         for engine, version in _list_versions(call.params)
         if call.params.get("DBParameterGroupFamily") in (None, "", get_family(engine, version))
     ]
+    if call.params.get("DefaultOnly"):
+        versions = versions[:1]
     return paginate(call.params, "DBEngineVersions", versions, by_members("EngineVersion"))
 
 
@@ -91,7 +117,12 @@ async def describe_orderable_db_instance_options(call: Call) -> Params:
         if (params.get("DBInstanceClass") or name) == name and (params.get("LicenseModel") or _LICENSE) == _LICENSE
     ]
     positions = {name: position for position, name in enumerate(CLASS_NAMES)}
-    return paginate(params, "OrderableDBInstanceOptions", options, lambda one: (positions[one["DBInstanceClass"]],))
+    return paginate(
+        params,
+        "OrderableDBInstanceOptions",
+        options,
+        lambda one: (one["EngineVersion"], positions[one["DBInstanceClass"]]),
+    )
 
 
 @SERVICE.action("DescribeGlobalClusters", "GlobalClusterIdentifier Filters MaxRecords Marker")

@@ -14,6 +14,7 @@ from aurora_mysql.manager.tables.document import Document
 
 MAX_QUEUED_OPERATIONS = 16
 SET_PASSWORD, CREATE_DATABASE, FAIL_OVER, AWAIT_RESTART = "password", "database", "failover", "restart"
+UPGRADE_ENGINE = "engine_version"
 
 
 def find_cluster(manager: Manager, document: Document, text: str) -> ClusterRecord:

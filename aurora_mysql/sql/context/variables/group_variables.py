@@ -226,7 +226,6 @@ UNCHANGEABLE = parse_table("""
     innodb_ft_min_token_size 3 0..16
     innodb_ft_server_stopword_table
     innodb_ft_user_stopword_table
-    lower_case_table_names 0 0..2
     old_passwords 0 0..2
     password_require_current OFF
     replica_skip_errors OFF OFF

@@ -116,6 +116,7 @@ VARIABLES: dict[str, Variable] = {
     "aurora_version": _fixed(DEFAULT_ENGINE_VERSION.aurora_version),
     "protocol_version": _fixed(10),
     "license": _fixed("Apache-2.0"),
+    "lower_case_table_names": _fixed(0),
     "lower_case_file_system": _fixed(False),
     "system_time_zone": _fixed("UTC"),
     "secure_file_priv": _fixed(None),

@@ -10,6 +10,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
@@ -20,7 +21,7 @@ from aurora_mysql.cluster.state.process_versions import UP_TO_0_4, get_version
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.services.rds.addresses import get_routing_address, is_open
-from aurora_mysql.manager.services.rds.engines import POSTGRESQL, get_mysql_port
+from aurora_mysql.manager.services.rds.engines import POSTGRESQL, get_mysql_port, get_mysql_version
 from aurora_mysql.manager.services.rds.records import get_process_id
 from aurora_mysql.manager.services.rds.renames import build_identity
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
@@ -179,6 +180,11 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
     }
     if attributes["Engine"] == POSTGRESQL:
         sections["endpoints"] |= dict.fromkeys(("postgresql_port", "postgresql_reader_port"), attributes["Port"])
+    # The defaults are left out, because earlier releases refuse these settings.
+    elif (version := get_mysql_version(attributes["EngineVersion"])) != DEFAULT_ENGINE_VERSION:
+        sections["cluster"]["engine_version"] = version.major
+    if attributes.get("LowerCaseTableNames"):
+        sections["cluster"]["lower_case_table_names"] = 1
     if inherited.cluster_backups and inherited.chunk_store_key:
         sections["chunk_store"] = {"key": inherited.chunk_store_key}
     for setting, value in inherited.list_inherited(is_open=is_open(attributes)):

@@ -13,6 +13,7 @@ from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.machine_requests import MachineRequest
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.services.rds import hooks, records
+from aurora_mysql.manager.services.rds.engines import get_mysql_version
 from aurora_mysql.manager.services.rds.events import commit_event
 from aurora_mysql.manager.services.rds.observer import find_writer, list_serving_readers
 from aurora_mysql.manager.services.rds.reconciler.directory import create_empty
@@ -52,6 +53,14 @@ async def _create_database(_: Manager, cluster: ClusterRef, arguments: Operation
     name = arguments["name"].replace("`", "``")
     await cluster.call("supervisor", SupervisorRpc.run_sql(sql=f"CREATE DATABASE IF NOT EXISTS `{name}`"))
     await wait_for_readers(cluster)
+
+
+async def _upgrade_engine(manager: Manager, cluster: ClusterRef, _: OperationArguments) -> None:
+    version = cluster.attributes["EngineVersion"]
+    if await cluster.call("supervisor", WriterRpc.upgrade_engine(major_version=get_mysql_version(version).major)):
+        await wait_for_readers(cluster)
+        message = f"Upgraded the engine to {version}"
+        await commit_event(manager, "db-cluster", cluster.identifier, ["maintenance"], message)
 
 
 async def wait_for_readers(cluster: ClusterRef) -> None:
@@ -101,6 +110,7 @@ hooks.SOURCES["empty"] = _create_empty
 hooks.OPERATIONS |= {
     records.SET_PASSWORD: _set_password,
     records.CREATE_DATABASE: _create_database,
+    records.UPGRADE_ENGINE: _upgrade_engine,
     records.FAIL_OVER: _fail_over,
     records.AWAIT_RESTART: _await_restart,
 }
