@@ -34,8 +34,20 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         found.assert_clean_logs()
 
 
-@pytest.mark.parametrize("charset", ["utf8mb4", "latin1"])
-@pytest.mark.parametrize("dump", sorted(DUMPS.glob("*.sql")), ids=lambda path: path.stem)
+@pytest.mark.parametrize(
+    ("dump", "charset"),
+    [
+        # The harder case is a client with another character set than the dump.
+        pytest.param(
+            path,
+            charset,
+            id=f"{path.stem}-{charset}",
+            marks=pytest.mark.exhaustive if ("latin1" in path.stem) == (charset == "latin1") else (),
+        )
+        for path in sorted(DUMPS.glob("*.sql"))
+        for charset in ("utf8mb4", "latin1")
+    ],
+)
 def test_a_dump_loads(cluster: Cluster, dump: Path, charset: str) -> None:
     cluster.query("DROP DATABASE IF EXISTS shop")
     host, port = cluster.endpoints["cluster"]

@@ -13,6 +13,7 @@ import pytest
 
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.mysql_server import MISSING, MySqlServer
+from tests.support.peer_server import WITHOUT_SYNCS
 from tests.support.skips import needs_programs
 
 pytestmark = pytest.mark.client
@@ -93,7 +94,7 @@ def run_on_cluster(cluster: Cluster, sql: str, *more: str) -> bytes:
 @pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
 @needs_programs("mysql")
 def test_every_type_is_sent_as_mysql_sends_it(cluster: Cluster, tmp_path: Path) -> None:
-    peer = MySqlServer(tmp_path / "mysql")
+    peer = MySqlServer(tmp_path / "mysql", options=WITHOUT_SYNCS, needs_time_zones=False)
     try:
         peer.start()
         fill(peer.connect())

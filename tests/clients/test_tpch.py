@@ -9,6 +9,7 @@ import pytest
 from tests.support import tpch
 from tests.support.cluster import Cluster
 from tests.support.mysql_server import MISSING, MySqlServer
+from tests.support.peer_server import WITHOUT_SYNCS
 
 pytestmark = [pytest.mark.client, pytest.mark.cluster]
 SCALE = 0.001
@@ -19,7 +20,8 @@ def test_results_match_mysql(tmp_path: Path) -> None:
     tables = tmp_path / "tables"
     tables.mkdir()
     tpch.generate(tables, SCALE)
-    cluster, peer = Cluster(tmp_path / "cluster", readers=0), MySqlServer(tmp_path / "mysql")
+    cluster = Cluster(tmp_path / "cluster", readers=0)
+    peer = MySqlServer(tmp_path / "mysql", options=WITHOUT_SYNCS, needs_time_zones=False)
     try:
         cluster.start()
         peer.start()

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.cluster
 ROWS, QUERIES = 6000, 40
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=[0]))
 def test_pages_have_every_row_once(cluster, seed):
     tables, changed = SkewedTables(seed, ROWS), 0
     cluster.wait_all_available()

@@ -104,9 +104,9 @@ def test_the_transaction_of_such_a_statement_continues(cluster):
     ("protocol", "is_warm"),
     [
         ("mysql text", True),
-        ("mysql prepared", True),
+        pytest.param("mysql prepared", True, marks=pytest.mark.exhaustive),
         ("mysql prepared", False),
-        ("postgresql text", True),
+        pytest.param("postgresql text", True, marks=pytest.mark.exhaustive),
         ("postgresql prepared", True),
         ("postgresql prepared", False),
     ],

@@ -30,6 +30,8 @@ RUNS = [
     ("sessions", "routing_prepared"),
     ("sessions", "forwarding"),
 ]
+#: Other runs have the same profile or the same path, so these need ``--exhaustive``.
+FURTHER_RUNS = [("writes", "known"), ("schema", "text"), ("sessions", "prepared"), ("sessions", "duckdb")]
 WARM_RUNS = [("core", "text"), ("core", "prepared")]
 
 
@@ -47,10 +49,16 @@ def describe(difference: Difference | None) -> str:
 
 
 def test_every_profile_is_run() -> None:
-    assert {profile for profile, _ in RUNS + WARM_RUNS} == set(PROFILES)
+    assert {profile for profile, _ in {*RUNS, *WARM_RUNS} - {*FURTHER_RUNS}} == set(PROFILES)
 
 
-@pytest.mark.parametrize(("seed", "profile", "path"), [(seed, *run) for seed, run in enumerate(RUNS)])
+@pytest.mark.parametrize(
+    ("seed", "profile", "path"),
+    [
+        pytest.param(seed, *run, marks=pytest.mark.exhaustive if run in FURTHER_RUNS else ())
+        for seed, run in enumerate(RUNS)
+    ],
+)
 def test_invariants_hold_and_paths_agree(cluster: Cluster, seed: int, profile: str, path: str) -> None:
     cold = tester.Tester(cluster, database=f"seed{seed}", warms=False)
     script, difference = cold.run_seed(seed, profile, path, 40)

@@ -68,7 +68,7 @@ def write_until_redo_is_deleted(cluster: Cluster) -> None:
     ("removal", "readers"),
     [
         pytest.param("DROP TABLE d.t", 2, marks=pytest.mark.exhaustive),
-        ("TRUNCATE d.t", 0),
+        pytest.param("TRUNCATE d.t", 0, marks=pytest.mark.exhaustive),
         ("DELETE FROM d.t", 1),
     ],
 )

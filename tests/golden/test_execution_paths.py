@@ -25,10 +25,13 @@ from tests.rig.ways.effects import is_constant
 from tests.rig.ways.executors import differing_executors
 from tests.rig.ways.sessions import EXECUTION_PATHS, ExecutionPath, open_paths, with_parameters
 from tests.support.cluster import PASSWORD, Cluster
+from tests.support.exhaustive import mark_seeds
 
 #: The paths among which files and constant queries are divided. "routing" takes half of the files of "reader". Each of
 #: them commits a write's first execution, which test_cases.py rolls back. That test also does the repeating of "known".
 ROTATION = ["text", "prepared", "own_rows", "reader", "duckdb"]
+#: Without ``--exhaustive``, one in this many files takes part in the rotation. test_cases.py runs all, cold and warm.
+SAMPLE_STEP = 7
 #: The files that matter most for a path, and therefore always run on it.
 FILES_FOR_PATH = {
     "known": ("applications/settings_again", "mysql/kept_plans", "mysql/one_answer"),
@@ -50,12 +53,12 @@ FILES_FOR_PATH = {
 def runs_by_default(path: Path, way: str) -> bool:
     """Return whether a file runs on this path without ``--exhaustive``.
 
-    The file's name selects one path, so that adding a file doesn't change the paths of the others.
+    The file's name selects at most one path, so that adding a file doesn't change the paths of the others.
     """
     theme = golden.theme_name(path)
     rest, index = divmod(zlib.crc32(theme.encode()), len(ROTATION))
     selected = "routing" if ROTATION[index] == "reader" and rest % 2 else ROTATION[index]
-    return theme in FILES_FOR_PATH.get(way, ()) or selected == way
+    return theme in FILES_FOR_PATH.get(way, ()) or (selected == way and rest % SAMPLE_STEP == 0)
 
 
 def runs_on_path(statement: Statement, way: str) -> bool:
@@ -105,12 +108,25 @@ def test_case_matches_mysql_on_each_path(cluster: Cluster, name: str, path: Path
     assert not wrong, "\n".join(wrong)
 
 
+def test_every_path_of_the_rotation_has_a_file_by_default() -> None:
+    for way in (*ROTATION, "routing"):
+        assert any(runs_by_default(path, way) for path in golden.themes()), way
+
+
 def test_random_queries_agree_on_all_paths(ways: dict[str, ExecutionPath]) -> None:
     assert not [found for seed in range(3) for found in differing_statements(ways, seed, 50)]
     assert all(way.taken > 100 for way in ways.values())
 
 
-@pytest.mark.parametrize(("seed", "row_count"), [(0, 10), (1, 10), (5, 10), (2, 4000)])
+@pytest.mark.parametrize(
+    ("seed", "row_count"),
+    [
+        (0, 10),
+        pytest.param(1, 10, marks=pytest.mark.exhaustive),
+        pytest.param(5, 10, marks=pytest.mark.exhaustive),
+        (2, 4000),
+    ],
+)
 def test_executors_return_rows_in_the_same_order(cluster: Cluster, seed: int, row_count: int) -> None:
     counts = Counter[str]()
     with closing(Session(cluster.address(), "admin", PASSWORD)) as session:
@@ -129,8 +145,9 @@ def test_an_aggregation_gets_the_same_rows_of_a_limited_union(cluster: Cluster) 
             assert session.run(f"SELECT SUM(id) FROM ({page}) p").rows == [["6"]]
 
 
-def test_random_expressions_store_the_same_values(ways: dict[str, ExecutionPath]) -> None:
-    assert not [found for seed in range(2) for found in differing_values(ways["text"], seed, 50)]
+@pytest.mark.parametrize("seed", mark_seeds(range(2), default=[0]))
+def test_random_expressions_store_the_same_values(ways: dict[str, ExecutionPath], seed: int) -> None:
+    assert not list(differing_values(ways["text"], seed, 50))
 
 
 def test_views_round_trip_through_show_create_view(ways: dict[str, ExecutionPath]) -> None:

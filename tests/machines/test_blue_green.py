@@ -15,6 +15,7 @@ from tests.support.manager import MASTER_PASSWORD, MASTER_USER, connect
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 
+@pytest.mark.exhaustive  # tests/manager has switchovers, and test_manager.py has the API on three machines
 def test_every_machine_serves_green_after_the_switchover(tmp_path):
     with closing(Fleet(tmp_path, CONFIG)) as fleet:
         fleet.start()

@@ -57,7 +57,14 @@ def count_decisions(host: Host) -> int:
     return sum(map(host.logs().count, DECISIONS))
 
 
-@pytest.mark.parametrize("fault", ["writer cut off", "reader killed while cut off", "one machine restarted alone"])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "writer cut off",
+        pytest.param("reader killed while cut off", marks=pytest.mark.exhaustive),
+        "one machine restarted alone",
+    ],
+)
 def test_a_new_instance_accepts_no_clients_until_it_has_caught_up(fleet: Fleet, fault: str) -> None:
     writer, _ = fleet.writer()
     host = writer if fault == "writer cut off" else fleet[writer.number % 3 + 1]

@@ -254,33 +254,6 @@ def test_the_examples_of_haproxy_and_keepalived_follow_the_writer(fleet: Fleet, 
                 fleet[1].run("failover")
 
 
-@pytest.mark.exhaustive  # test_upgrade_from_release.py upgrades three machines by default
-def test_an_upgrade_keeps_sessions_on_all_machines(fleet: Fleet) -> None:
-    host, _ = fleet.writer()
-    other = fleet[others(host.number)[0]]
-    sessions = [
-        fleet.connect(number, endpoint) for number in (host.number, other.number) for endpoint in ("cluster", "reader")
-    ]
-    for number, session in enumerate(sessions):
-        session.query(f"SET @mine = {number}")
-    routed = fleet.connect(other.number, "routing")
-    routed.query("SET @mine = 200")
-    for upgraded in (other, host):
-        before = upgraded.pids()
-        upgraded.run("upgrade")
-        assert {name for name, pid in upgraded.pids().items() if before.get(name) == pid} == {
-            "supervisor",
-            "machine.etcd",
-        }
-    with routed:
-        routed.query("INSERT INTO routed.t VALUES (@mine)")
-    assert fleet.query(host.number, "SELECT MAX(i) FROM routed.t", "routing") == [(200,)]
-    for number, session in enumerate(sessions):
-        with session, session.cursor() as cursor:
-            cursor.execute("SELECT @mine, USER(), @@innodb_read_only")
-            assert cursor.fetchall()[0][: 3 - number % 2] == (number, f"admin@{address(CLIENT)}", 0)[: 3 - number % 2]
-
-
 def test_the_first_machine_is_lost_for_good_and_replaced(fleet: Fleet, load: Load, tmp_path: Path) -> None:
     if fleet.writer()[0].number != 1:
         fleet[1].run("failover", "--target", "instance-1")

@@ -109,7 +109,7 @@ def test_a_lag_fails_verification_and_prevents_a_pause_until_the_upload(site, ru
     assert (code, report["verdict"]) == (0, "ok")
 
 
-@pytest.mark.parametrize("path", ["/", DATA_PATH])
+@pytest.mark.parametrize("path", [pytest.param("/", marks=pytest.mark.exhaustive), DATA_PATH])
 def test_failed_reads_are_not_damage(site, run, path):
     site.s3.rule = lambda request: refuse(503, "SlowDown") if re.search(path, request.path) else None
     code, report = run("backup", "verify")

@@ -20,13 +20,17 @@ def endpoint(programs, tmp_path_factory):
 
 @pytest.fixture(scope="package")
 def reference(programs):
-    with run_reference() as server:
+    # Autovacuum would visit each of the hundreds of databases every minute.
+    with run_reference(autovacuum="off") as server:
         yield server
 
 
 @pytest.fixture
 def database(endpoint):
-    return endpoint.create_database()
+    name = endpoint.create_database()
+    yield name
+    # Schema changes and checkpoints get slower with every table that stays behind.
+    endpoint.cluster.query(f"DROP DATABASE IF EXISTS {name}")
 
 
 @pytest.fixture

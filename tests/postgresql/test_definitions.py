@@ -4,6 +4,7 @@ import psycopg
 import pymysql
 import pytest
 
+from tests.support.exhaustive import mark_variants
 from tests.support.postgresql_scripts import assert_same_results, run_statement
 from tests.support.postgresql_tools import dump, run_psql
 
@@ -196,11 +197,26 @@ SCRIPTS = {
 }
 
 
-@pytest.mark.parametrize("name", SCRIPTS)
-def test_script_matches_postgresql_and_its_dump_restores(endpoint, pg, oracle, name):
+#: The dumps of the other scripts are compared by default, but restored only with ``--exhaustive``.
+RESTORED = ("types", "enums", "sequences", "views", "functions")
+
+
+def compare_script_and_dump(pg, oracle, name):
+    """Run a script on both servers, and return the dump on which they agree."""
     assert_same_results(pg, oracle, SCRIPTS[name])
     dumped = dump(pg)
     assert sorted(dumped.splitlines()) == sorted(dump(oracle).splitlines())
+    return dumped
+
+
+@pytest.mark.parametrize("name", [name for name in SCRIPTS if name not in RESTORED])
+def test_script_matches_postgresql(pg, oracle, name):
+    compare_script_and_dump(pg, oracle, name)
+
+
+@pytest.mark.parametrize("name", mark_variants(SCRIPTS, default=RESTORED))
+def test_script_matches_postgresql_and_its_dump_restores(endpoint, pg, oracle, name):
+    dumped = compare_script_and_dump(pg, oracle, name)
     with endpoint.connect(endpoint.create_database()) as restored:
         run_psql(restored, dumped)
         assert sorted(dump(restored).splitlines()) == sorted(dumped.splitlines())
@@ -225,7 +241,14 @@ def test_types_keep_their_ids_in_every_mirror_database(pg):
     assert pg.execute(ids).fetchone() == first
 
 
-@pytest.mark.parametrize("change", ["TABLE s.c RENAME TO d", "TABLE s.c SET SCHEMA public", "SCHEMA s RENAME TO u"])
+@pytest.mark.parametrize(
+    "change",
+    [
+        "TABLE s.c RENAME TO d",
+        pytest.param("TABLE s.c SET SCHEMA public", marks=pytest.mark.exhaustive),
+        "SCHEMA s RENAME TO u",
+    ],
+)
 def test_a_new_name_does_not_skip_a_deferred_check(pg, change):
     pg.execute("CREATE SCHEMA s; CREATE TABLE p (id int PRIMARY KEY)")
     pg.execute("CREATE TABLE s.c (p int REFERENCES p DEFERRABLE INITIALLY DEFERRED)")
@@ -275,8 +298,8 @@ def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
     "sql",
     [
         "SELECT size()",
-        "SELECT size() FROM t",
-        "INSERT INTO t VALUES (size())",
+        pytest.param("SELECT size() FROM t", marks=pytest.mark.exhaustive),
+        pytest.param("INSERT INTO t VALUES (size())", marks=pytest.mark.exhaustive),
         "INSERT INTO u VALUES (1)",
         "SELECT wipe()",
         "DO $$ BEGIN IF NOT EXISTS (SELECT FROM t) THEN DROP TABLE t; END IF; END $$",

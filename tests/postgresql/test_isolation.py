@@ -200,8 +200,20 @@ def run_scenario(server, scenario, is_warm):
     return results
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
-@pytest.mark.parametrize("is_warm", [False, True], ids=["cold", "warm"])
+@pytest.mark.parametrize(
+    ("name", "is_warm"),
+    [
+        # By default, the scenarios are alternately warm and cold.
+        pytest.param(
+            name,
+            is_warm,
+            id=f"{'warm' if is_warm else 'cold'}-{name}",
+            marks=pytest.mark.exhaustive if number % 2 == is_warm else (),
+        )
+        for is_warm in (False, True)
+        for number, name in enumerate(SCENARIOS)
+    ],
+)
 def test_scenario_matches_postgresql(endpoint, reference, name, is_warm):
     ours, theirs = (run_scenario(server, SCENARIOS[name], is_warm) for server in (endpoint, reference))
     assert ours == theirs

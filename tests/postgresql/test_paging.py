@@ -22,7 +22,7 @@ FORMS = [
 ]
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(6), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(6), default=[0]))
 def test_pages_lose_and_repeat_no_row(pg, mysql, seed):
     tables, queries, plan_changes = SkewedTables(seed, ROWS), list(FORMS), 0
     for sql in tables.list_statements():

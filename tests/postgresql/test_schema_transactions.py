@@ -63,16 +63,17 @@ def count_drafts(endpoint):
     return int(count)
 
 
-#: These changes are committed by default, and the others are rolled back.
-COMMITTED = ("columns", "rows first", "new tables", "savepoints", "large", "upsert")
+#: These changes are committed or rolled back by default. The other combinations need ``--exhaustive``.
+COMMITTED = ("rows first", "new tables", "savepoints", "large", "upsert")
+ROLLED_BACK = ("drop", "truncate", "settings", "snapshot", "error")
 
 
 @pytest.mark.parametrize(
     ("name", "end"),
     [
-        pytest.param(name, end, marks=() if (name in COMMITTED) == (end == "COMMIT") else pytest.mark.exhaustive)
+        pytest.param(name, end, marks=() if name in default else pytest.mark.exhaustive)
         for name in CHANGES
-        for end in ("COMMIT", "ROLLBACK")
+        for end, default in (("COMMIT", COMMITTED), ("ROLLBACK", ROLLED_BACK))
     ],
 )
 def test_transaction_matches_postgresql(endpoint, pg, oracle, name, end):

@@ -8,6 +8,7 @@ import pytest
 from psycopg import errors
 
 from tests.support.cluster import wait_for
+from tests.support.exhaustive import mark_variants
 from tests.support.postgresql import WARM_EXECUTIONS
 
 SECTIONS = [section.splitlines() for section in Path(__file__).with_name("writes.sql").read_text().split("\n\n")]
@@ -57,7 +58,8 @@ def run_mysql(mysql, *statements):
         return cursor.fetchall()
 
 
-@pytest.mark.parametrize("lines", SECTIONS, ids=lambda lines: lines[0][3:])
+# The next test also compares the first execution of each statement, but rolls it back.
+@pytest.mark.parametrize("lines", mark_variants(SECTIONS, default=SECTIONS[:2]), ids=lambda lines: lines[0][3:])
 def test_statements_match_postgresql(pg, oracle, lines):
     for sql in lines[1:]:
         assert observe(pg, sql) == observe(oracle, sql), sql

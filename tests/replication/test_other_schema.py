@@ -301,7 +301,7 @@ WRITES = (
 CONTROLS = ("BEGIN", "BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT a", "ROLLBACK TO a")
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(20), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(20), default=[0]))
 def test_random_writes_have_the_effect_that_they_would_have_on_the_replica(pair, clusters, seed):
     """The model runs the statements directly under the replica's schema, and the source those that it accepts."""
     generator = random.Random(seed)

@@ -8,9 +8,10 @@ from aurora_mysql.backup.bucket_monitor import BucketMonitor
 from aurora_mysql.storage.chunks import index
 from aurora_mysql.storage.chunks import store as chunk_store
 from tests.simulation.backups import run_backup_seed
+from tests.support.exhaustive import mark_seeds
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 5)))
 def test_every_moment_and_snapshot_is_restored_or_named_as_lost(tmp_path, monkeypatch, seed):
     if seed >= 4:
         monkeypatch.setattr(index, "PART_CHUNKS", 2)

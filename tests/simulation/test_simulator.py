@@ -12,15 +12,16 @@ from tests.simulation.world import FIRST_NETWORK_SEED, World
 from tests.support.exhaustive import mark_seeds
 
 
-@pytest.mark.parametrize("first", mark_seeds(range(0, 100, 20), default=(0, 20, 40)))
+@pytest.mark.parametrize("first", mark_seeds(range(0, 100, 20), default=[0]))
 def test_guarantees_hold_under_random_faults(first: int) -> None:
     for seed in range(first, first + 20):
         run_seed(seed)
 
 
-def test_guarantees_hold_under_network_faults() -> None:
-    for seed in range(FIRST_NETWORK_SEED, FIRST_NETWORK_SEED + 40):
-        run_seed(seed)
+@pytest.mark.parametrize("first", mark_seeds((0, 20), default=[0]))
+def test_guarantees_hold_under_network_faults(first: int) -> None:
+    for seed in range(first, first + 20):
+        run_seed(FIRST_NETWORK_SEED + seed)
 
 
 @pytest.mark.parametrize("fault", ["power", "zombie", "errors", "lose", "replace", "slow"])

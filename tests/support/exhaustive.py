@@ -1,6 +1,7 @@
 """A pytest plugin: tests with the `exhaustive` mark run only with ``--exhaustive``.
 
-The mark is for further seeds and combinations of a test that also runs by default, never for a whole test.
+The mark is for further seeds, variants and combinations. Every feature and every kind of fault needs a test without it.
+`.ci/nightly` runs only the marked tests, so they must not depend on the effects of other tests.
 """
 
 from __future__ import annotations
@@ -13,7 +14,19 @@ import pytest
 
 def mark_seeds(seeds: Iterable[int], *, default: Collection[int]) -> list[Any]:
     """Return `seeds` as parameters of a test. Those that are not in `default` run only with ``--exhaustive``."""
-    return [pytest.param(seed, marks=() if seed in default else pytest.mark.exhaustive) for seed in seeds]
+    return mark_variants(seeds, default=default)
+
+
+def mark_variants(variants: Iterable[Any], *, default: Collection[Any]) -> list[Any]:
+    """Return `variants` as parameters, like :func:`mark_seeds`. A tuple has one value for each of several arguments."""
+    variants = list(variants)
+    assert all(one in variants for one in default), f"{default} has an unknown variant"
+    return [
+        pytest.param(
+            *(one if isinstance(one, tuple) else [one]), marks=() if one in default else pytest.mark.exhaustive
+        )
+        for one in variants
+    ]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

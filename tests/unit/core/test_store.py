@@ -11,6 +11,7 @@ import pytest
 
 from aurora_mysql.core._native import Store, StoreError, UnstorableError
 from aurora_mysql.engine.rowstore.layout import _copy_buffers
+from tests.support.exhaustive import mark_seeds
 
 KINDS = ["int", "int", "text"]
 SCHEMA = KINDS, 3, [], [[(0, None)], [(1, None)], [(2, None), (1, None)]], []
@@ -43,7 +44,7 @@ def read_all(table, lsn, index=0):
     return None if rows is None else list(rows)
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
 def test_scans_match_a_model_at_every_open_snapshot(seed, file):
     rng = random.Random(seed)
     store, table = create(file)
@@ -218,7 +219,7 @@ def test_a_longer_index_serves_the_scans_of_one_that_is_not_built_yet(file):
     assert read_all(new, 1, index=4) == rows and store.memtable_bytes == 0
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
 def test_loads_and_builds_leave_no_outdated_entries(seed, file):
     rng, (store, table), lsn = random.Random(seed), create(file), 0
     initial = [(key, key % 3, "a") for key in range(60)]

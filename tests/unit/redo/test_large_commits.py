@@ -27,6 +27,7 @@ from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, load_c
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.quorum.layout import Record
+from tests.support.exhaustive import mark_seeds
 from tests.support.redo_cluster import CLUSTER_ID, TABLE, Node, new_volume, run, until
 from tests.support.spilling import spill_early
 
@@ -60,7 +61,7 @@ def list_open_files(directory):
     return found
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", mark_seeds(range(12), default=range(4)))
 def test_the_streaming_and_the_whole_body_codecs_read_each_other(seed, tmp_path, monkeypatch):
     generator = random.Random(seed)
     spill_early(monkeypatch, generator.choice((100, 5000)))

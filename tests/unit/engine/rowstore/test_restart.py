@@ -16,6 +16,7 @@ from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import QuorumLostError
 from aurora_mysql.redo.codec import encode_commit
 from tests.support.engine_world import until
+from tests.support.exhaustive import mark_seeds, mark_variants
 from tests.support.restartable import with_restartable
 
 CREATE = "CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(20), KEY (k))"
@@ -27,7 +28,7 @@ async def fill(instance, count=50):
     await instance.save()
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", mark_seeds(range(6), default=[0]))
 def test_the_store_follows_writes_and_schema_changes_across_crashes(seed, tmp_path, monkeypatch):
     rng, added = random.Random(seed), []
     monkeypatch.setattr(table_copy, "MAX_INLINE_ROWS", rng.choice([3, 2000]))
@@ -189,7 +190,7 @@ def test_an_unusable_file_is_discarded_with_a_reason(reason, tmp_path, caplog):
     with_restartable(tmp_path, work)
 
 
-@pytest.mark.parametrize("later_commits", [0, 1, 3])
+@pytest.mark.parametrize("later_commits", mark_variants([0, 1, 3], default=[1]))
 @pytest.mark.parametrize("is_applied", [False, True])
 def test_a_file_from_another_history_is_discarded(later_commits, is_applied, tmp_path, caplog):
     async def work(instance):

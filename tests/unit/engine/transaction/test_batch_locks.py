@@ -40,7 +40,10 @@ def server(tmp_path_factory):
         yield server
 
 
-@pytest.mark.parametrize(("level", "autocommit"), [(LEVELS[0], True), (LEVELS[1], True), (LEVELS[1], False)])
+@pytest.mark.parametrize(
+    ("level", "autocommit"),
+    [(LEVELS[0], True), pytest.param(LEVELS[1], True, marks=pytest.mark.exhaustive), (LEVELS[1], False)],
+)
 @pytest.mark.parametrize("name", BATCHES)
 def test_other_rows_stay_free_while_a_batch_waits(server, tmp_path, name, level, autocommit):
     file = tmp_path / "rows"

@@ -17,6 +17,7 @@ from aurora_mysql.engine.transaction import duckdb_calls, large_writes, write_in
 from aurora_mysql.sql.statements.row_writer import requests
 from tests.support.cluster import wait_for
 from tests.support.engine_world import ITEMS
+from tests.support.exhaustive import mark_seeds
 from tests.support.local_server import query, run_local_server
 from tests.support.standalone_core import WriteSet
 
@@ -76,7 +77,7 @@ def insert_mib(session, first_id, count):
         query(session, f"INSERT INTO t VALUES ({number}, 0, REPEAT('x', {MIB}))")
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", mark_seeds(range(5), default=(0, 1)))
 def test_every_held_mark_gets_its_rows_back(seed, tmp_path):
     rng, rows, model, marks = random.Random(seed), WriteSet(TableKeys(ITEMS)), {}, []
     for step in range(1500):

@@ -15,6 +15,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.lower.duckdb import common_subexpressions, duckdb_forms, subqueries
+from tests.support.exhaustive import mark_seeds
 from tests.support.grown.kinds.nesting import filled, templates
 from tests.support.query_session import DuckDbSession, parse
 from tests.support.schema_session import SchemaSession, with_session
@@ -78,12 +79,13 @@ def test_translated_sql_grows_linearly(tmp_path: Path) -> None:
     with_session(tmp_path, work)
 
 
-def test_no_function_doubles_sql_per_nesting_level(tmp_path: Path, deep_calls: None) -> None:
+@pytest.mark.parametrize("quarter", mark_seeds(range(4), default=[0]))
+def test_no_function_doubles_sql_per_nesting_level(tmp_path: Path, deep_calls: None, quarter: int) -> None:
     async def work(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (i INT, s VARCHAR(20), d DATETIME)")
         q = DuckDbSession(schema)
         grown, tried = [], 0
-        for form in all_forms():
+        for form in all_forms()[quarter::4]:
             lengths = []
             for depth in (6, 9, 12):
                 sql = f"SELECT {nested(form, depth)} FROM t"
@@ -99,7 +101,7 @@ def test_no_function_doubles_sql_per_nesting_level(tmp_path: Path, deep_calls: N
                 if lengths[-1] > 100_000 or (len(steps) > 1 and steps[1] > 1.5 * steps[0] + 2000):
                     grown.append((form, lengths))
         assert grown == []
-        assert tried > 300
+        assert tried > 300 / 4
 
     with_session(tmp_path, work)
 

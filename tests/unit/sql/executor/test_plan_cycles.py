@@ -16,6 +16,7 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
+from tests.support.exhaustive import mark_variants
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -39,7 +40,7 @@ LARGE = (
 )
 
 
-@pytest.mark.parametrize(("form", "item", "joint"), LARGE)
+@pytest.mark.parametrize(("form", "item", "joint"), mark_variants(LARGE, default=LARGE[::2]))
 def test_planning_leaves_few_reference_cycles(tmp_path: Path, form: str, item: str, joint: str) -> None:
     async def work(schema: SchemaSession) -> int:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
@@ -74,7 +75,7 @@ class _KilledError(BaseException):
     pass
 
 
-@pytest.mark.parametrize(("form", "item", "joint"), [LARGE[0], LARGE[4], LARGE[9]])
+@pytest.mark.parametrize(("form", "item", "joint"), mark_variants([LARGE[0], LARGE[4], LARGE[9]], default=LARGE[:1]))
 def test_interrupted_planning_leaves_few_reference_cycles(tmp_path: Path, form: str, item: str, joint: str) -> None:
     async def work(schema: SchemaSession) -> list[int]:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})

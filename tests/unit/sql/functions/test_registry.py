@@ -22,6 +22,7 @@ from aurora_mysql.sql.lower.duckdb.functions.calls import lowers_call
 from aurora_mysql.sql.run.row_query import through_duckdb
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.select.planner import plan_select
+from tests.support.exhaustive import mark_variants
 from tests.support.query_session import QuerySession, parse, rows_in
 from tests.support.result_encoding import column_encoder
 from tests.support.schema_session import SchemaSession, with_session
@@ -176,14 +177,20 @@ def _words(call: str) -> list[str]:
     return call.partition("(")[2].rstrip(")").split(", ")
 
 
-def test_all_forms_agree(tmp_path: Path) -> None:
+@pytest.mark.parametrize("step", mark_variants((4, 1), default=[4]))
+def test_all_forms_agree(tmp_path: Path, step: int) -> None:
+    """Every function gets all of its well-typed and special calls, and one in `step` of its mixed calls."""
+
     async def main(schema: SchemaSession) -> None:
         await schema.run(CREATE)
         await schema.rows("t", ROWS)
         session, problems, never_compared = QuerySession(schema), [], []
-        for function in functions():
+        for number, function in enumerate(functions()):
             well_typed = list(dict.fromkeys(well_typed_calls(function))) if function.evaluate else []
-            calls = dict.fromkeys([*well_typed, *mixed_calls(function)])
+            mixed = list(mixed_calls(function))
+            if function.names[0] not in _SPECIAL_CALLS:
+                mixed = mixed[number % step :: step]
+            calls = dict.fromkeys([*well_typed, *mixed])
             expected = {call: values for call in calls if (values := in_row_executor(session, call))}
             problems += await disagreements(session, expected, "DuckDB")
             if (

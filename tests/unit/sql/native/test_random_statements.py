@@ -13,7 +13,7 @@ from tests.support.native_workload import Workload
 _TEMPLATES, _EXECUTIONS = 80, 8
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(20), default=range(2)))
+@pytest.mark.parametrize("seed", mark_seeds(range(20), default=[0]))
 def test_random_statements(twins: Twins, seed: int) -> None:
     workload, native = Workload(seed), Counter[bool]()
     random = workload.random

@@ -9,6 +9,7 @@ from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.rewrites import list_rewrite
 from aurora_mysql.sql.parse.tokens.statement import split
+from tests.support.exhaustive import mark_variants
 from tests.support.fast_path_session import Session, in_session
 
 _TABLE = """CREATE TABLE t (id INT PRIMARY KEY, i BIGINT, u BIGINT UNSIGNED, n DECIMAL(6, 2), f DOUBLE, g FLOAT,
@@ -50,7 +51,7 @@ def bound_at_once(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     return found
 
 
-@pytest.mark.parametrize("values", _LISTS)
+@pytest.mark.parametrize("values", mark_variants(_LISTS, default=_LISTS[::3]))
 def test_collapsed_list_matches_individual_values(values: str, monkeypatch, bound_at_once) -> None:
     async def work(session: Session) -> None:
         for column in _COLUMNS:

@@ -8,7 +8,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.parse.rewrites import list_rewrite, nested_calls
 from aurora_mysql.sql.parse.tokens.statement import split
-from tests.support.exhaustive import mark_seeds
+from tests.support.exhaustive import mark_seeds, mark_variants
 from tests.support.fast_path_session import Session, in_session
 
 _TABLE = """CREATE TABLE t (id INT PRIMARY KEY, i INT, u BIGINT UNSIGNED, n DECIMAL(9, 3), f DOUBLE, s VARCHAR(30),
@@ -87,7 +87,9 @@ def test_expected_nesting_is_folded(sql: str, expected: str | None, monkeypatch:
     assert fold_to_sql(f"SELECT {sql}") == expected
 
 
-@pytest.mark.parametrize("name", sorted(nested_calls.REPEATABLE))
+@pytest.mark.parametrize(
+    "name", mark_variants(sorted(nested_calls.REPEATABLE), default=sorted(nested_calls.REPEATABLE)[::4])
+)
 @pytest.mark.parametrize("third", mark_seeds(range(3), default=(0,)))
 def test_folded_function_gives_same_result(name: str, third: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each `third` of the combinations has every form of the arguments, with other innermost operands for each."""

@@ -39,7 +39,7 @@ def count_rows_read(connection, sql):
     return int(found[1])
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(10), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(10), default=[0]))
 def test_chosen_plan_reads_about_as_few_rows_as_the_best_hinted_one(connection, seed):
     tables, worse = SkewedTables(seed, ROWS), []
     for sql in tables.list_statements():

@@ -9,7 +9,9 @@ from collections import defaultdict
 from pathlib import Path
 
 import pymysql
+import pytest
 
+from tests.support.exhaustive import mark_seeds
 from tests.support.local_server import query, run_local_server
 
 RECORDED = Path(__file__).with_name("keyword_variables.json")
@@ -41,7 +43,9 @@ def run_uses(connection, keyword, uses):
         return error.args[0]
 
 
-def test_keywords_are_variables_as_on_mysql(tmp_path):
+@pytest.mark.parametrize("quarter", mark_seeds(range(4), default=[0]))
+def test_keywords_are_variables_as_on_mysql(tmp_path, quarter):
+    """The first quarter has keywords of every group that MySQL treats alike."""
     groups = json.loads(RECORDED.read_text())
     with run_local_server(tmp_path) as server, server.connect() as connection:
         for sql in SETUP:
@@ -49,7 +53,7 @@ def test_keywords_are_variables_as_on_mysql(tmp_path):
         wrong = {
             keyword: answer
             for group in groups
-            for keyword in group["keywords"].split()
+            for keyword in group["keywords"].split()[quarter::4]
             if group["uses"] and (answer := run_uses(connection, keyword, group["uses"])) != group["answer"]
         }
     assert not wrong

@@ -244,7 +244,7 @@ def plan_of(q: QuerySession, sql: str) -> Any:
     return plan_select(parse(sql), q.context(sql))
 
 
-@pytest.mark.parametrize("seed", mark_seeds([*range(5), 8, 9], default=(0, 4, 8, 9)))
+@pytest.mark.parametrize("seed", mark_seeds([*range(5), 8, 9], default=(0, 9)))
 def test_row_store_matches_duckdb_under_random_writes(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

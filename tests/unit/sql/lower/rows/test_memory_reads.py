@@ -103,7 +103,7 @@ async def compare(reader: Reader, q: QuerySession, rng: random.Random, served: d
         assert one == await reader.run(through_duckdb(other_plan))
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(4), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(4), default=[0]))
 def test_row_store_matches_duckdb_under_random_writes(seed: int, tmp_path: Path) -> None:
     rng = random.Random(seed)
     served: dict[str, int] = {}

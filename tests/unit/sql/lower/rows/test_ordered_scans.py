@@ -151,7 +151,7 @@ async def plan_and_run(
             return plan, await rows_of(through_duckdb(plan), ctx, tx)
 
 
-@pytest.mark.parametrize("seed", mark_seeds([*range(5), 8, 9, 12, 13, 14], default=(0, 1, 8, 9, 12, 13)))
+@pytest.mark.parametrize("seed", mark_seeds([*range(5), 8, 9, 12, 13, 14], default=(1, 12)))
 def test_ordered_scans_match_duckdb_under_random_writes(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.exhaustive import mark_variants
 from tests.support.outcomes import outcomes_of
 
 #: Each type has a value that some other types cannot hold.
@@ -46,7 +47,10 @@ def statements(kind: str, value: str) -> Iterator[str]:
         yield f"ALTER TABLE m{number} ADD b INT, MODIFY a {other}"
 
 
-@pytest.mark.parametrize("kind", TYPES)
+@pytest.mark.parametrize(
+    "kind",
+    mark_variants(TYPES, default=("BIGINT UNSIGNED", "DECIMAL(65,30)", "DOUBLE", "VARCHAR(20)", "BLOB", "DATETIME(6)")),
+)
 def test_every_type_can_be_a_key(tmp_path: Path, kind: str) -> None:
     counted = ["SELECT COUNT(*), MAX(b) FROM p", "SELECT COUNT(*), MAX(b) FROM n"]
     found = outcomes_of(tmp_path, [*statements(kind, TYPES[kind]), *counted])

@@ -101,7 +101,7 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
     return found
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1, 2)))
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
 def test_large_writes_match_small_ones(seed: int, tmp_path: Path, monkeypatch) -> None:
     by_rows = with_session(tmp_path / "rows", partial(run_random_script, seed))
     used = treat_writes_as_large(monkeypatch)

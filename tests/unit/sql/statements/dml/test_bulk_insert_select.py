@@ -12,6 +12,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
+from tests.support.exhaustive import mark_variants
 from tests.support.large_writes import treat_writes_as_large
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -58,7 +59,7 @@ async def outcome(executor: Executor, session: SchemaSession, sql: str) -> Any:
     return said, warnings, held
 
 
-@pytest.mark.parametrize("name", STATEMENTS)
+@pytest.mark.parametrize("name", mark_variants(STATEMENTS, default=list(STATEMENTS)[1::2]))
 def test_bulk_insert_select_matches_a_small_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     async def work(session: SchemaSession) -> Any:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
@@ -87,7 +88,7 @@ TABLES_OF_SELECTS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", TABLES_OF_SELECTS)
+@pytest.mark.parametrize("name", mark_variants(TABLES_OF_SELECTS, default=list(TABLES_OF_SELECTS)[::2]))
 def test_bulk_create_table_select_matches_a_small_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:

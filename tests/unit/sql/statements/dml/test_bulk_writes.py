@@ -152,7 +152,7 @@ def test_spooled_joins_and_stateful_conditions_match_small_ones(tmp_path: Path, 
     assert used["update"] and used["delete"]
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(6), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(6), default=[0]))
 def test_large_writes_match_small_ones(seed: int, tmp_path: Path, monkeypatch) -> None:
     by_rows = with_session(tmp_path / "rows", partial(run_random_script, seed))
     used = treat_writes_as_large(monkeypatch)

@@ -189,7 +189,7 @@ def run_random_script(path: Path, seed: int, count: int) -> tuple[list[Any], lis
     return found
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(6), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(6), default=[0]))
 def test_unloaded_tables_give_the_same_outcomes(tmp_path: Path, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     loaded = run_random_script(tmp_path / "loaded", seed, 700)
     bypass_row_store(monkeypatch)

@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.run import row_runner
+from tests.support.exhaustive import mark_seeds
 from tests.support.outcomes import Outcome, outcomes_of
 from tests.support.query_session import bypass_row_store
 from tests.support.schema_session import SchemaSession, with_session
@@ -68,7 +69,7 @@ def outcomes(path: Path, seed: int) -> list[Outcome]:
     return outcomes_of(path, (*TABLES, *random_statements(seed), *READS))
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", mark_seeds(range(4), default=[0]))
 def test_row_store_writes_match_duckdb(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     found: list[Any] = []
 

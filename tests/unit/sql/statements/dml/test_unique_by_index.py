@@ -14,6 +14,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
+from tests.support.exhaustive import mark_seeds
 from tests.support.schema_session import SchemaSession, with_session
 
 CREATE = (
@@ -87,7 +88,7 @@ def outcomes(path: Path, seed: int) -> list[Any]:
     return with_session(path, main)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", mark_seeds(range(3), default=[0]))
 def test_index_uniqueness_checks_match_duckdb(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     found = outcomes(tmp_path / "index", seed)
     monkeypatch.setattr(LoadPolicy, "should_load", lambda *_: False)

@@ -138,7 +138,7 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
     return switch
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(5), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(5), default=[0]))
 @pytest.mark.usefixtures("by_rows")
 def test_bulk_path_matches_row_path(seed: int, tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
     expected = with_session(tmp_path / "rows", partial(run_random_script, seed))

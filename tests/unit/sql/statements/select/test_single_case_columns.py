@@ -12,6 +12,7 @@ from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import CaseStats, SingleCase
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.errors import MySQLError
+from tests.support.exhaustive import mark_seeds
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import SchemaSession, with_session
 from tests.unit.sql.bind.test_narrow_sums import planned, rows_of
@@ -88,7 +89,7 @@ def queries(rng: random.Random) -> Iterator[str]:
     yield f"SELECT (SELECT COUNT(*) FROM v WHERE v.capital = w.{a}) AS c, id FROM w ORDER BY id"
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", mark_seeds(range(2), default=[0]))
 def test_results_match_general_path(tmp_path: Path, seed: int) -> None:
     async def work(q: QuerySession) -> None:
         rng = random.Random(seed)

@@ -84,7 +84,7 @@ def random_statements(seed: int) -> Iterator[str]:
     yield from (text.format(a="id", b="id", n=1, m=1) for text in READS)
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(4), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(4), default=[0]))
 def test_in_place_alter_matches_table_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     statements = list(random_statements(seed))
     in_place = outcomes_of(tmp_path / "in place", statements)

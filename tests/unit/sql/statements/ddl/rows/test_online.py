@@ -12,6 +12,7 @@ from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.errors import StorageError
 from aurora_mysql.sql.statements.ddl.rows import batches, duplicate_lookup, online, pacing, rebuild
 from tests.support.cluster import wait_for
+from tests.support.exhaustive import mark_variants
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.spilling import spill_early
 
@@ -19,18 +20,20 @@ ROWS = 200
 KEYED = "id INT PRIMARY KEY, u INT, s VARCHAR(20), d DATE, w DECIMAL(50,2), KEY (u)"
 KEYLESS = "id INT, u INT, s VARCHAR(20), d DATE, w DECIMAL(50,2)"
 CHANGES = [
-    (KEYED, "MODIFY u BIGINT, MODIFY s TEXT"),
     (KEYED, "MODIFY id VARCHAR(12), MODIFY w DECIMAL(60,4), MODIFY d DATETIME"),
-    (KEYED, "ADD UNIQUE (u)"),
-    (KEYED, "ADD UNIQUE (s)"),
     (KEYED, "ADD UNIQUE (s(12), u), ADD n INT DEFAULT 4"),
     (KEYED, "DROP PRIMARY KEY, ADD PRIMARY KEY (u)"),
     (KEYED, "ADD g INT AS (u + 1) STORED, ADD UNIQUE (g)"),
     (KEYED, "ADD CHECK (u > 0)"),
     (KEYED, "CONVERT TO CHARACTER SET latin1"),
+    (KEYLESS, "ADD PRIMARY KEY (id)"),
+]
+SIMILAR_CHANGES = [
+    (KEYED, "MODIFY u BIGINT, MODIFY s TEXT"),
+    (KEYED, "ADD UNIQUE (u)"),
+    (KEYED, "ADD UNIQUE (s)"),
     (KEYED, "FORCE"),
     (KEYLESS, "MODIFY u BIGINT"),
-    (KEYLESS, "ADD PRIMARY KEY (id)"),
 ]
 
 
@@ -119,7 +122,7 @@ def wait_for_state(client, connection, state):
     wait_for(lambda: query(client, sql) == [(state,)], 20, state)
 
 
-@pytest.mark.parametrize(("columns", "clauses"), CHANGES)
+@pytest.mark.parametrize(("columns", "clauses"), mark_variants(CHANGES + SIMILAR_CHANGES, default=CHANGES))
 def test_concurrent_writes_give_the_table_that_earlier_writes_would(local, client, monkeypatch, columns, clauses):
     create(client, columns)
     create(client, columns, "expected")
