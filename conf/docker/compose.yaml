@@ -18,7 +18,7 @@ x-machine: &machine
 services:
   machine-1:
     <<: *machine
-    command: start-machine create --name machine-1 --zone az-a --address 172.28.33.11
+    command: start-machine create --name machine-1 --zone az-a --address 172.28.33.11 --engine-version 8.4
     networks: {cluster: {ipv4_address: 172.28.33.11}}
     ports: ["127.0.0.1:3306-3308:3306-3308"]
     volumes: ["machine-1:/var/lib/aurora-mysql/data", "join:/var/lib/aurora-mysql/join"]

@@ -63,7 +63,7 @@ resource "aws_vpc_security_group_ingress_rule" "shop" {
 
 resource "aws_rds_cluster_parameter_group" "shop" {
   name_prefix = "${local.name}-"
-  family      = "aurora-mysql8.0"
+  family      = "aurora-mysql8.4"
   tags        = local.tags
 
   parameter {
@@ -80,7 +80,7 @@ resource "aws_rds_cluster_parameter_group" "shop" {
 
 resource "aws_db_parameter_group" "shop" {
   name_prefix = "${local.name}-"
-  family      = "aurora-mysql8.0"
+  family      = "aurora-mysql8.4"
   tags        = local.tags
 
   parameter {
@@ -115,7 +115,7 @@ resource "aws_rds_cluster" "shop" {
   cluster_identifier              = local.name
   engine                          = "aurora-mysql"
   engine_mode                     = "provisioned"
-  engine_version                  = "8.0"
+  engine_version                  = "8.4"
   port                            = 3306
   database_name                   = "shop"
   master_username                 = "admin"
