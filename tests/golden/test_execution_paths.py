@@ -36,6 +36,8 @@ SAMPLE_STEP = 7
 FILES_FOR_PATH = {
     "known": ("applications/settings_again", "mysql/kept_plans", "mysql/one_answer"),
     "own_rows": ("applications/views_beside_writes",),
+    "reader": ("applications/shops",),
+    "routing": ("applications/frameworks", "applications/wordpress"),
     "duckdb": (
         "applications/indexed_searches",
         "expressions/conversion",
