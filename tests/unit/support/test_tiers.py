@@ -15,10 +15,10 @@ from tests.support.cluster import ROOT
 from tests.support.durations import Duration
 
 FILES = {
-    "tests/unit/test_plain.py": "def test_unit(): ...\n@pytest.mark.skipif(True, reason='x')\ndef test_tool(): ...",
+    "tests/unit/iam/test_a.py": "def test_unit(): ...\n@pytest.mark.skipif(True, reason='x')\ndef test_tool(): ...",
     "tests/cluster/test_basic_usage.py": "def test_smoke(): ...",
     "tests/faults/test_disk.py": "def test_fault(): ...\ndef test_mount(): pytest.skip('needs root')",
-    "tests/unit/test_slow.py": "def test_slow(): ...",
+    "tests/unit/test_unlisted.py": "def test_unlisted(): ...",
     "tests/faults/test_ledger.py": "def test_the_writer_dies_or_hangs(): ...\ndef test_other(): ...",
 }
 
@@ -26,13 +26,20 @@ FILES = {
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root = tmp_path_factory.mktemp("project")
-    for name in (*tiers.SYSTEM, *(prefix.partition("::")[0] for prefix in tiers.SMOKE), *tiers.QUICK, *FILES):
+    for name in (
+        *tiers.SYSTEM,
+        *(prefix.partition("::")[0] for prefix in tiers.SMOKE),
+        *tiers.UNIT,
+        *tiers.QUICK,
+        *FILES,
+    ):
         path = root / name
         (path.parent if path.suffix else path).mkdir(parents=True, exist_ok=True)
         if path.suffix:
             path.write_text(f"import pytest\n{FILES.get(name, '')}\n")
     (root / "pytest.ini").write_text("[pytest]\ntestpaths = tests\naddopts = --import-mode=importlib\n")
-    (root / durations.FILE).write_text(f'"tests/unit/test_slow.py" = [1, {tiers.UNIT_BUDGET_S}]\n"gone.py" = [0, 1]\n')
+    # Neither a long duration nor a missing one changes the tier of a file.
+    (root / durations.FILE).write_text('"tests/unit/iam/test_a.py" = [1, 600]\n"gone.py" = [0, 1]\n')
     return root
 
 
@@ -54,23 +61,23 @@ def test_the_default_tier_lists_the_features_of_the_system_tier(project: Path) -
 
 def test_the_system_tier_has_the_other_tests_and_lists_what_it_skipped(project: Path) -> None:
     names, output = run_pytest(project, "--system", "--slowest-files", "5")
-    assert names == {"test_tool", "test_fault", "test_mount", "test_slow", "test_other"}
+    assert names == {"test_tool", "test_fault", "test_mount", "test_unlisted", "test_other"}
     assert "Skipped (needs root) in:\n  tests/faults/test_disk.py" in output
     assert " s  tests/faults/test_disk.py" in output
 
 
 def test_a_path_selects_its_tests_of_both_tiers(project: Path) -> None:
-    assert run_pytest(project, "tests/unit")[0] == {"test_unit", "test_tool", "test_slow"}
+    assert run_pytest(project, "tests/unit")[0] == {"test_unit", "test_tool", "test_unlisted"}
 
 
 def test_one_run_has_both_tiers_and_stores_their_durations(project: Path, tmp_path: Path) -> None:
     copy = shutil.copytree(project, tmp_path / "project")
     assert len(run_pytest(copy, "--all", "--store-durations")[0]) == 8
     stored = durations.load_durations(copy)
-    assert stored.keys() == FILES.keys() and stored["tests/unit/test_slow.py"].total_s < tiers.UNIT_BUDGET_S
+    assert stored.keys() == FILES.keys() and stored["tests/unit/iam/test_a.py"].total_s < 600
 
 
-@pytest.mark.parametrize("selection", [(), ("--all", "-k", "unit"), ("tests/unit/test_plain.py::test_unit",)])
+@pytest.mark.parametrize("selection", [(), ("--all", "-k", "unit"), ("tests/unit/iam/test_a.py::test_unit",)])
 def test_the_duration_of_a_part_of_a_file_is_not_stored(project: Path, selection: tuple[str, ...]) -> None:
     before = (project / durations.FILE).read_text()
     with pytest.raises(subprocess.CalledProcessError) as caught:
