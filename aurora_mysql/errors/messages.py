@@ -992,6 +992,19 @@ ERRORS: dict[int, tuple[str, str]] = {
         "Failed to generate invisible primary key. Auto-increment column already exists.",
     ),
     ER.CTE_RECURSIVE_NOT_UNION: ("HY000", "Recursive table reference in EXCEPT or INTERSECT operand is not allowed."),
+    ER.WARN_DEPRECATED_WITH_NOTE: ("HY000", "'%s' is deprecated and will be removed in a future release. %s"),
+    ER.EXPLAIN_INTO_IMPLICIT_FORMAT_NOT_SUPPORTED: ("HY000", "EXPLAIN INTO does not support implicit FORMAT."),
+    ER.EXPLAIN_INTO_FORMAT_NOT_SUPPORTED: ("HY000", "EXPLAIN INTO does not support FORMAT=%s."),
+    ER.EXPLAIN_INTO_FOR_CONNECTION_NOT_SUPPORTED: ("HY000", "EXPLAIN FOR CONNECTION does not support the INTO clause."),
+    ER.WARN_DEPRECATED_NON_STANDARD_KEY: (
+        "HY000",
+        "Foreign key '%s' refers to non-unique key or partial key. "
+        "This is deprecated and will be removed in a future release.",
+    ),
+    ER.FK_NO_UNIQUE_INDEX_PARENT: (
+        "HY000",
+        "Failed to add the foreign key constraint. Missing unique key for constraint '%s' in the referenced table '%s'",
+    ),
     ER.SERVER_SOURCE_FATAL_ERROR_READING_BINLOG: (
         "HY000",
         "Got fatal error %d from source when reading data from binary log: '%s'",

@@ -48,7 +48,8 @@ def classify(record: StatementRecord) -> str:
     if record.shape.type in _DML:
         return "QUERY_DML"
     sql = record.sql if record.shape.dialect is None else record.digest.text
-    words = (sql[start : min(end, start + 20)].upper() for kind, start, end in scan_tokens(sql) if kind != "comment")
+    tokens = scan_tokens(sql, version=record.shape.version)
+    words = (sql[start : min(end, start + 20)].upper() for kind, start, end in tokens if kind != "comment")
     first, second, *_ = (*islice(words, 2), "", "")
     if (
         first in ("GRANT", "REVOKE")

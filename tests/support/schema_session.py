@@ -75,7 +75,8 @@ class Services(InstanceServices):
     def __init__(self, engine: Engine) -> None:
         self.engine, self.cluster, self.processes = engine, Cluster(), ProcessList()
         self.variables, self.status, self.times = Variables(), StatusCounters(), StatementTimes()
-        self.system_tables, self.statements = SYSTEM_TABLES, StatementRecorder()
+        self.system_tables_by_version = SYSTEM_TABLES
+        self.statements = StatementRecorder()
         self.connection_events, self.digests = ConnectionEvents(), DigestSummary()
         self.logins = LoginControls(lambda _: 0)
         self.analyses, self.cardinalities = {}, Cardinalities()

@@ -44,6 +44,7 @@ async def run_internal_sql(
         raise ControlError(f"the account {'@'.join(account)} no longer exists")
     ctx = SessionContext(executor.services.processes.next_id(), user, ClientInfo(user.user, user.host))
     (executor.begin_session if account else executor.services.variables.begin_session)(ctx)
+    ctx.get_engine_version = executor.services.processes.get_engine_version
     ctx.autocommit, ctx.database = True, database
     ctx.set_variables(variables or {})
     timer = asyncio.get_running_loop().call_later(_TIMEOUT_S, lambda: ctx.interrupt(whole_connection=True))

@@ -92,7 +92,9 @@ class _Recording:
         """Return the running statement as the logs and the statistics need it."""
         running = self._client.ctx.statement.running
         assert running is not None
-        shape = running.shape or StatementShape(running.type, running.backslash_escapes, running.ansi_quotes)
+        shape = running.shape or StatementShape(
+            running.type, running.backslash_escapes, running.ansi_quotes, version=self._client.ctx.get_engine_version()
+        )
         facts = StatementFacts(shape, "", frozenset(running.privileges))
         return _native.Statement(
             "REPLAY", StatementTag(facts, counter_of(running.type), running.sql), Template(), header, 0

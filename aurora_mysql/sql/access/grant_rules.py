@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level
+from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
@@ -18,8 +19,10 @@ from aurora_mysql.sql.access.privileges import (
     grantable_privileges,
     grants_of,
     has_privilege,
+    list_dynamic_privileges,
     privileges_at_level,
     privileges_of,
+    translate_privileges,
 )
 from aurora_mysql.sql.context.plan import PlanContext, Privilege
 from aurora_mysql.sql.context.session import SessionContext
@@ -72,14 +75,14 @@ def check_system_definer(catalog: Catalog, ctx: SessionContext, definer: str) ->
 
 def check_definers(catalog: Catalog, ctx: SessionContext, operation: str, accounts: Collection[Account]) -> None:
     """Check creating, dropping or renaming accounts that are definers of views or stored programs. That changes the
-    privileges of those objects, so it raises 4006 without SET_USER_ID and warns (4005) with it."""
+    privileges of those objects, so it raises 4006 without ALLOW_NONEXISTENT_DEFINER and warns (4005) with it."""
     definers = [(view.definer, "a view") for view in catalog.views.values()]
     definers += [(routine.creation.definer, "a stored routine") for routine in catalog.routines.values()]
     definers += [(trigger.creation.definer, "a trigger") for trigger in catalog.triggers.values()]
     definers += [(event.creation.definer, "an event") for event in catalog.events.values()]
     named = {f"{user}@{host}": (user, host) for user, host in accounts}
     affected = [(named[definer], kind) for definer, kind in dict.fromkeys(definers) if definer in named]
-    if affected and not has_privilege(catalog, accounts_of(catalog, ctx), "SET_USER_ID", "", ""):
+    if affected and not has_privilege(catalog, accounts_of(catalog, ctx), "ALLOW_NONEXISTENT_DEFINER", "", ""):
         account, kind = affected[0]
         raise mysql_error(ER.CANNOT_USER_REFERENCED_AS_DEFINER, operation, *account, kind)
     for account, kind in affected:
@@ -114,7 +117,15 @@ def _has_no_grantor(catalog: Catalog, dynamic: frozenset[str]) -> bool:
     count, because every cluster has it.
     """
     grants = (grant for grant in catalog.grants.values() if (grant.user, grant.host) != SUPERUSER_ROLE)
-    return all(dynamic.isdisjoint(grantable_privileges(grant)) for grant in grants)
+    return all(dynamic.isdisjoint(grantable_privileges(grant, catalog.engine_version)) for grant in grants)
+
+
+def _list_grantable(catalog: Catalog, grants: Iterable[Grant]) -> frozenset[str]:
+    """Return the dynamic privileges that `grants` may pass on. An account that could GRANT ALL in 8.0 still can."""
+    version = catalog.engine_version
+    grantable = frozenset(name for grant in grants for name in grantable_privileges(grant, version))
+    earlier = list_dynamic_privileges(MYSQL_80)
+    return DYNAMIC_PRIVILEGES if grantable >= translate_privileges(earlier, version) else grantable
 
 
 def check_grant_option(
@@ -128,11 +139,12 @@ def check_grant_option(
         MySQLError: 1045, 1044, 1142, 1143, 1370 for static privileges, 1227 for dynamic ones.
     """
     grants = [grant for grant in grants_of(catalog, accounts_of(catalog, ctx)) if _applies(grant, database, table)]
-    held = frozenset[str]().union(*map(privileges_of, grants))
+    held = {name for grant in grants for name in privileges_of(grant, catalog.engine_version)}
     option = any(grant.grant_option for grant in grants)
-    names = privileges_at_level(database, table) if ALL in requested.names else requested.names
+    names = privileges_at_level(database, table, catalog.engine_version) if ALL in requested.names else requested.names
+    names = translate_privileges(names, catalog.engine_version)
     dynamic = names & DYNAMIC_PRIVILEGES
-    ungrantable = dynamic - frozenset[str]().union(*map(grantable_privileges, grants))
+    ungrantable = dynamic - _list_grantable(catalog, grants)
     if ungrantable and not (option and "UPDATE" in held and _has_no_grantor(catalog, ungrantable)):
         raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "GRANT OPTION")
     if names and names == dynamic and not requested.columns:

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from functools import lru_cache
 
 from aurora_mysql.catalog.accounts import Grant, User, parse_routine_level
+from aurora_mysql.catalog.engine_versions import MYSQL_84, EngineVersion
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.required_privileges import (
@@ -36,8 +37,11 @@ TABLE_PRIVILEGES = frozenset(
 DATABASE_PRIVILEGES = TABLE_PRIVILEGES | {
     "CREATE TEMPORARY TABLES", "LOCK TABLES", "EXECUTE", "CREATE ROUTINE", "ALTER ROUTINE", "EVENT",
 }  # fmt: skip
-#: Global only, each with a GRANT OPTION of its own.
-DYNAMIC_PRIVILEGES = frozenset(
+#: MySQL 8.4 splits SET_USER_ID into these.
+_DEFINER_PRIVILEGES = frozenset(("SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"))
+_ADDED_IN_84 = _DEFINER_PRIVILEGES | {"FLUSH_PRIVILEGES", "OPTIMIZE_LOCAL_TABLE", "TRANSACTION_GTID_TAG"}
+#: Global only, each with a GRANT OPTION of its own. Every engine version accepts all of these names.
+DYNAMIC_PRIVILEGES = _ADDED_IN_84 | frozenset(
     ("APPLICATION_PASSWORD_ADMIN", "AUDIT_ABORT_EXEMPT", "AUDIT_ADMIN", "AUTHENTICATION_POLICY_ADMIN", "BACKUP_ADMIN",
      "BINLOG_ADMIN", "BINLOG_ENCRYPTION_ADMIN", "CLONE_ADMIN", "CONNECTION_ADMIN", "ENCRYPTION_KEY_ADMIN",
      "FIREWALL_EXEMPT", "FLUSH_OPTIMIZER_COSTS", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES",
@@ -56,6 +60,8 @@ S3_ROLES = (LOAD_S3_ROLE, SELECT_S3_ROLE)
 IMPLIED_BY: Mapping[str, frozenset[str]] = {
     "SESSION_VARIABLES_ADMIN": frozenset(("SYSTEM_VARIABLES_ADMIN", "SUPER")),
     "SHOW_ROUTINE": frozenset(("SELECT",)),
+    "FLUSH_PRIVILEGES": frozenset(("RELOAD",)),
+    **dict.fromkeys(_DEFINER_PRIVILEGES, frozenset(("SET_USER_ID", "SUPER"))),
     **dict.fromkeys(
         ("BINLOG_ADMIN", "CONNECTION_ADMIN", "REPLICATION CLIENT", "REPLICATION_SLAVE_ADMIN", "ROLE_ADMIN",
          "SET_USER_ID", "SYSTEM_VARIABLES_ADMIN", *S3_ROLES),
@@ -87,24 +93,38 @@ _PUBLIC_TABLES = frozenset(
 )  # fmt: skip
 
 
-def privileges_at_level(database: str, table: str) -> frozenset[str]:
-    """Return the privileges that exist at a level. '' means all databases or all tables."""
+def translate_privileges(names: frozenset[str], version: EngineVersion) -> frozenset[str]:
+    """Return the privileges that `names` mean in an engine version. A change of version rewrites no stored grant."""
+    is_split = version >= MYSQL_84 and "SET_USER_ID" in names
+    return (names - {"SET_USER_ID"}) | _DEFINER_PRIVILEGES if is_split else names
+
+
+def privileges_at_level(database: str, table: str, version: EngineVersion) -> frozenset[str]:
+    """Return the privileges that ALL means at a level. '' means all databases or all tables."""
     if parse_routine_level(table) is not None:
         return ROUTINE_PRIVILEGES
-    return TABLE_PRIVILEGES if table else DATABASE_PRIVILEGES if database else GLOBAL_PRIVILEGES
+    if table or database:
+        return TABLE_PRIVILEGES if table else DATABASE_PRIVILEGES
+    return GLOBAL_PRIVILEGES - (_ADDED_IN_84 if version < MYSQL_84 else {"SET_USER_ID"})
 
 
-def privileges_of(grant: Grant) -> frozenset[str]:
+def list_dynamic_privileges(version: EngineVersion) -> frozenset[str]:
+    return privileges_at_level("", "", version) & DYNAMIC_PRIVILEGES
+
+
+def privileges_of(grant: Grant, version: EngineVersion) -> frozenset[str]:
     """Return the privileges of a grant, with ALL PRIVILEGES expanded."""
-    return privileges_at_level(grant.database, grant.table) if ALL in grant.privileges else grant.privileges
+    if ALL in grant.privileges:
+        return privileges_at_level(grant.database, grant.table, version)
+    return translate_privileges(grant.privileges, version)
 
 
-def grantable_privileges(grant: Grant) -> frozenset[str]:
+def grantable_privileges(grant: Grant, version: EngineVersion) -> frozenset[str]:
     """Return the grant's dynamic privileges that have GRANT OPTION."""
-    held = privileges_of(grant) & DYNAMIC_PRIVILEGES
+    held = privileges_of(grant, version) & DYNAMIC_PRIVILEGES
     if grant.grantable is None:
         return held if grant.grant_option else _NONE
-    return held & grant.grantable
+    return held & translate_privileges(grant.grantable, version)
 
 
 def accounts_of(catalog: Catalog, ctx: SessionContext) -> frozenset[Account]:
@@ -323,10 +343,14 @@ def _find_privilege_error(
             return mysql_error(ER.ACCESS_DENIED_ERROR, user, host, "YES")  # it does not exist at the database level
         if database:
             return mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
-        return mysql_error(
-            ER.SPECIFIC_ACCESS_DENIED_ERROR, "SUPER or " + privilege if privilege.endswith("_ADMIN") else privilege
-        )
+        return mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, _describe_alternatives(privilege))
     return column_error
+
+
+def _describe_alternatives(privilege: str) -> str:
+    if privilege == "FLUSH_PRIVILEGES":
+        return f"RELOAD or {privilege}"
+    return f"SUPER or {privilege}" if privilege.endswith(("_ADMIN", "_DEFINER")) else privilege
 
 
 def _order(need: Privilege, needs: ContextPrivileges) -> tuple[bool, bool, Privilege]:

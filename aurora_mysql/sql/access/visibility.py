@@ -39,10 +39,12 @@ class Visibility:
             if grant.table:
                 self._objects.setdefault((grant.database, grant.table), []).append(grant)
             elif grant.database:
-                held = privileges_of(grant) | ({"GRANT OPTION"} if grant.grant_option else _NONE)
+                held = privileges_of(grant, catalog.engine_version) | (
+                    {"GRANT OPTION"} if grant.grant_option else _NONE
+                )
                 self._patterns.append((grant.database, held))
             else:
-                self._global |= privileges_of(grant)
+                self._global |= privileges_of(grant, catalog.engine_version)
 
     def privileges_on(self, database: str, table: str = "") -> frozenset[str]:
         """Return the session's privileges on a whole database, table or routine (see :func:`routine_level`)."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Iterator
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.sql.context.session import SessionContext
 
 #: Size of the range of connection ids that an instance reserves for itself.
@@ -22,6 +23,8 @@ class ProcessList:
         self.max_used_connections = 0
         #: Updates the activity of the sessions that are in the native core.
         self.refresh: Callable[[], None] = lambda: None
+        #: Every session receives this, whether it has logged in here or was transferred.
+        self.get_engine_version: Callable[[], EngineVersion] = lambda: MYSQL_80
 
     def next_id(self) -> int:
         """Return a connection id that is never reused while this instance runs."""
@@ -39,6 +42,7 @@ class ProcessList:
 
     def add(self, context: SessionContext) -> None:
         self._sessions[context.connection_id] = context
+        context.get_engine_version = self.get_engine_version
         self.total_connections += 1
         self.max_used_connections = max(self.max_used_connections, len(self._sessions))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
@@ -192,7 +193,7 @@ class InstanceServices:
     cluster: ClusterView
     processes: ProcessList
     variables: SystemVariables
-    system_tables: SystemTables
+    system_tables_by_version: Mapping[EngineVersion, SystemTables]
     status: StatusCounters = field(default_factory=StatusCounters)
     times: StatementTimes = field(default_factory=StatementTimes)
     statements: StatementRecorder = field(default_factory=StatementRecorder)
@@ -221,12 +222,22 @@ class InstanceServices:
 
     def __post_init__(self) -> None:
         self.logins = LoginControls(self.variables.global_value)
+        self.processes.get_engine_version = lambda: self.engine_version
         self.native_statistics = NativeStatistics(self.engine, self.status, self.times, self.statements, self.digests)
         self.statements.before_flush = self.native_statistics.collect
         self.engine.native_commits.on_records = self.native_statistics.collect_records
         self.processes.refresh = self.engine.native.refresh_activity
         self.variables.watch(self._switch_digests)
         self._switch_digests()
+
+    def count_deprecated_use(self, feature: str) -> None:
+        """Update the two status variables that MySQL 8.4 has for a deprecated feature."""
+        self.status[f"Deprecated_use_{feature}_count"] += 1
+        self.status[f"Deprecated_use_{feature}_last_timestamp"] = time.time_ns() // 1000
+
+    @property
+    def system_tables(self) -> SystemTables:
+        return self.system_tables_by_version[self.engine_version]
 
     @property
     def active_binlog(self) -> BinaryLog | None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.client_session import DdlOptions
 from aurora_mysql.engine.locks.manager import next_session_id
@@ -99,6 +100,8 @@ class SessionContext:
     variables: Mapping[str, Any] = field(default_factory=dict)
     settings: SessionSettings = field(init=False)
     user_variables: dict[str, Any] = field(default_factory=dict)
+    #: Returns the cluster's engine version, which can change during a session.
+    get_engine_version: Callable[[], EngineVersion] = field(default=lambda: MYSQL_80, kw_only=True)
     transaction: Transaction | None = None
     xa: Branch | None = None
     autocommit: bool = True
@@ -172,7 +175,11 @@ class SessionContext:
         if self.activity.info is None:
             return None
         shown = mask_statement(
-            self.activity.info[:_MAX_SHOWN_CHARS], 0, self.settings.backslash_escapes, self.settings.ansi_quotes
+            self.activity.info[:_MAX_SHOWN_CHARS],
+            0,
+            self.settings.backslash_escapes,
+            self.settings.ansi_quotes,
+            version=self.get_engine_version(),
         )
         return shown + "..." * (len(self.activity.info) > _MAX_SHOWN_CHARS)
 

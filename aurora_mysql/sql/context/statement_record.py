@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
 from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.required_privileges import Privilege
@@ -59,6 +60,7 @@ class StatementShape:
     Attributes:
         type: the first keyword in upper case, or '' if the text could not be tokenized.
         backslash_escapes, ansi_quotes: how the session's sql_mode reads the text.
+        version: the engine version, which selects the version comments of the text.
         fragments: the text between the placeholders, once it has been needed.
         summary: the digest table's row for the statement, once it has been looked up.
     """
@@ -69,6 +71,7 @@ class StatementShape:
     fragments: Sequence[str] | None = None
     summary: Any = None
     dialect: Dialect | None = None
+    version: EngineVersion = MYSQL_80
 
 
 class StatementRecord(NamedTuple):
@@ -124,14 +127,18 @@ class StatementRecord(NamedTuple):
         if self.shape.dialect is not None:
             return self.shape.dialect.format_text(self.sql, self.params, self.errno)
         text = _insert_values(self.sql, self.shape, self.params) if self.params else self.sql
-        return mask_statement(text, self.errno, self.shape.backslash_escapes, self.shape.ansi_quotes)
+        return mask_statement(
+            text, self.errno, self.shape.backslash_escapes, self.shape.ansi_quotes, self.shape.version
+        )
 
     @property
     def digest(self) -> Digest:
         shape = self.shape
         if shape.dialect is not None:
             return shape.dialect.compute_digest(self.sql)
-        return compute_digest(self.sql, backslash_escapes=shape.backslash_escapes, ansi_quotes=shape.ansi_quotes)
+        return compute_digest(
+            self.sql, backslash_escapes=shape.backslash_escapes, ansi_quotes=shape.ansi_quotes, version=shape.version
+        )
 
     def shorten(self, max_chars: int) -> StatementRecord:
         """Return a record whose `text` begins like this one's, and is cheap to build and to keep."""

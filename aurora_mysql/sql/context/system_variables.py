@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.catalog.model import Catalog, VariableValue
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context import fd_limit
@@ -16,8 +17,14 @@ from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
 from aurora_mysql.sql.context.variables.log_variables import split_list
-from aurora_mysql.sql.context.variables.variable_definitions import IGNORED, READ_CONSISTENCY, VARIABLES, Effect
-from aurora_mysql.sql.context.variables.variable_values import Warn, validate_value
+from aurora_mysql.sql.context.variables.variable_definitions import (
+    IGNORED,
+    READ_CONSISTENCY,
+    VARIABLES,
+    Effect,
+    list_variables,
+)
+from aurora_mysql.sql.context.variables.variable_values import Warn, validate_value, warn_if_deprecated
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -75,6 +82,9 @@ class SystemVariables:
         self._globals["secure_file_priv"] = settings.get("secure_file_dir") or None
         self._globals["socket"] = settings.get("socket", "")
         self._globals.update(initial or {})
+        if (plugin := self._globals["default_authentication_plugin"]) != "caching_sha2_password":
+            self._globals["authentication_policy"] = f"*:{plugin},,"
+        self._definitions = list_variables(MYSQL_80)
         self._configured = dict(self._globals)
         self._assigned: dict[str, VariableValue] = {}
         self._forced: Mapping[str, Value] = {}
@@ -188,6 +198,7 @@ class SystemVariables:
         self._catalog = catalog
         if (properties := _list_properties(catalog)) != self._properties:
             self._properties = properties
+            self._load_definitions(catalog.engine_version)
             self._globals.update(properties)
             self.version += 1
         persisted = catalog.globals
@@ -200,6 +211,16 @@ class SystemVariables:
         self._persisted = persisted
         self._globals.update(self._forced)
         self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
+
+    def _load_definitions(self, version: EngineVersion) -> None:
+        """Switch to the variables of an engine version. A new default replaces no value that a user has chosen."""
+        previous = self._definitions
+        self._definitions = list_variables(version)
+        for name in previous.keys() & self._definitions.keys():
+            if self._configured[name] == previous[name].default != self._definitions[name].default:
+                self._configured[name] = self._definitions[name].default
+                if name not in self._assigned:
+                    self._globals[name] = self._get_stored_value(name)
 
     def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, VariableValue]:
         """Return the values that SET PERSIST stores (a `value` of None means DEFAULT). Raises SET GLOBAL's errors."""
@@ -271,10 +292,10 @@ class SystemVariables:
     def _value(self, name: str, ctx: SessionContext, scope: str | None) -> Value:
         if name in self._computed:
             return ctx.client.dialled_port if name == "port" and ctx.client.dialled_port else self._computed[name]()
-        variable = VARIABLES.get(name)
+        self._load_persisted()
+        variable = self._definitions.get(name)
         if variable is None:
             raise mysql_error(ER.UNKNOWN_SYSTEM_VARIABLE, name)
-        self._load_persisted()
         if scope == "session" and variable.scope == "global":
             raise mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "GLOBAL")
         if scope == "global" or variable.scope == "global":
@@ -304,7 +325,7 @@ class SystemVariables:
         self._load_persisted()
         for name in self._computed:
             yield name, self._value(name, ctx, None)
-        for name, variable in VARIABLES.items():
+        for name, variable in self._definitions.items():
             if name in self._computed:
                 continue
             if scope == "SESSION" and variable.scope != "global":
@@ -337,7 +358,7 @@ class SystemVariables:
                 the error for a variable that can't change in the session's transaction or stored program.
         """
         self._load_persisted()
-        variable = VARIABLES.get(name)
+        variable = self._definitions.get(name)
         if variable is None:
             raise (
                 mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "read only")
@@ -361,6 +382,7 @@ class SystemVariables:
         if scope == "session":
             check_changeable(name, ctx)
         self._check_session_state(name, value, ctx, scope)
+        warn_if_deprecated(name, value, ctx.warn)
         if self._forced.get(name, value) != value:
             ctx.warn("Warning", ER.NOT_SUPPORTED_YET, f"A blue/green deployment overrides {name} until it ends")
         if name == "log_output" and not set(split_list(value.upper())) <= {"FILE", "NONE"}:

@@ -11,6 +11,7 @@ from enum import IntEnum
 from functools import reduce
 from itertools import pairwise
 
+from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.errors import MySQLError
@@ -99,7 +100,8 @@ class Classifier:
 
     def _get_definitions(self, catalog: Catalog) -> _Definitions:
         known = self._definitions.catalog
-        if catalog.views is not known.views or catalog.routines is not known.routines:
+        has_new_version = catalog.major_version != known.major_version
+        if has_new_version or catalog.views is not known.views or catalog.routines is not known.routines:
             self._definitions = _Definitions(catalog)
             self._cache.clear()
         return self._definitions
@@ -136,7 +138,7 @@ class _Definitions:
         if name not in self._scanned:
             access, names = Access.READ, set[str]()
             for text, mode, database in self._texts[name]:
-                statements = _try_split(text, parse_sql_mode(mode))
+                statements = _try_split(text, parse_sql_mode(mode), self.catalog.engine_version)
                 tokens = [token for statement in statements or () for token in statement.tokens]
                 inner, used = self._scan_tokens(tokens, database)
                 access, names = max(access, inner) if statements else Access.WRITE, names | used
@@ -173,17 +175,17 @@ def _is_per_instance(reference: str) -> bool:
     return variable.dynamic and "global" in (scope, variable.scope)
 
 
-def _try_split(sql: str, mode: SqlMode) -> list[Statement] | None:
+def _try_split(sql: str, mode: SqlMode, version: EngineVersion) -> list[Statement] | None:
     """Return the statements of `sql`, or None if it is invalid. The writer then reports the error."""
     try:
-        return split_in_mode(sql, mode)
+        return split_in_mode(sql, mode, version)
     except MySQLError:
         return None
 
 
 def _classify_text(source: StatementSource, ctx: SessionContext, definitions: _Definitions) -> tuple[Access, bool]:
     """Return what `source` needs, and whether that is independent of the session."""
-    statements = _try_split(source.sql, parse_sql_mode(source.sql_mode))
+    statements = _try_split(source.sql, parse_sql_mode(source.sql_mode), definitions.catalog.engine_version)
     if not statements:
         return Access.WRITE, True
     kinds = [_classify_statement(statement, source.database, ctx, definitions) for statement in statements]

@@ -164,7 +164,7 @@ class Executor:
                 source, statement = sql_prepare.bind_execute(ctx, statement)
             if source is not None or is_stored_call(statement, ctx.database):
                 if source is None and only is not None:
-                    learn_call(self._text_cache, self.planning.environment(ctx), ctx.make_source(only), statement)
+                    learn_call(ctx, self._text_cache, self.planning.environment(ctx), ctx.make_source(only), statement)
                 async with aclosing(self._call(ctx, statement, source or ctx.make_source(statement.text))) as results:
                     async for result in results:
                         yield result
@@ -440,7 +440,7 @@ class Executor:
             return None
         record_source(ctx, prepared.source)
         if prepared.source.database == ctx.database:
-            learn_prepared_call(self._text_cache, self.planning.environment(ctx), prepared, params)
+            learn_prepared_call(ctx, self._text_cache, self.planning.environment(ctx), prepared, params)
         return self._call(ctx, bind(prepared.statement, params), prepared.source)
 
     async def execute_prepared(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:

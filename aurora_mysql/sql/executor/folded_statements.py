@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from typing import NamedTuple
 
+from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Folded, Template
 from aurora_mysql.errors import MySQLError
@@ -79,7 +80,7 @@ class FoldedStatements:
         """Add the variant that serves `command` from now on, and return why Python runs it this time. Raises 1317."""
         warning_count, reason = len(ctx.warnings), PythonReason.WARM_UP
         try:
-            statement = _bind_sample(folded, ctx.settings.sql_mode)
+            statement = _bind_sample(folded, ctx.settings.sql_mode, ctx.get_engine_version())
             with planning_with_hints(read_hints(statement), self._planning.services.variables, ctx) as has_warnings:
                 require(not has_warnings, PythonReason.CLAUSE)
                 await self._add_variant(ctx, command, folded, statement)
@@ -148,13 +149,15 @@ class FoldedStatements:
             max_folded_byte=find_max_byte(ctx, charset),
         )
         require(not (cached.headings and folded.has_unusual_spelling), PythonReason.TEXT)
-        shape = StatementShape(statement.type, settings.backslash_escapes, settings.ansi_quotes)
+        shape = StatementShape(
+            statement.type, settings.backslash_escapes, settings.ansi_quotes, version=ctx.get_engine_version()
+        )
         known = KnownStatement(cached, statement.type, counter_of(statement.type), shape=shape)
         tag = StatementTag(known.facts, known.counter, folded.sample, warnings, is_folded=True)
         self._links += links
         return _native.Statement(plan, tag, template, header, len(warnings))
 
 
-def _bind_sample(folded: Folded, mode: SqlMode) -> Statement:
-    (statement,) = split_in_mode(folded.sample, mode)
+def _bind_sample(folded: Folded, mode: SqlMode, version: EngineVersion) -> Statement:
+    (statement,) = split_in_mode(folded.sample, mode, version)
     return bind(statement, folded.bound) if statement.param_count else statement

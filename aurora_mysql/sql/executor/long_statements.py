@@ -57,7 +57,7 @@ async def try_read_sample(ctx: SessionContext, sql: str, read_whole: ReadWhole, 
     def read() -> Statement | None:
         if _MAY_HAVE_RUNS.match(sql, 0, LONGEST_CHARS):
             return _try_fold(ctx, sql, ctx.settings.sql_mode, None, read_whole)
-        return try_read_rows(sql, ctx.settings.sql_mode)
+        return try_read_rows(sql, ctx.settings.sql_mode, ctx.get_engine_version())
 
     return await asyncio.to_thread(read) if in_thread else read()
 
@@ -86,7 +86,7 @@ def _try_fold(
         return None
     folded = LongStatement(*fields)
     try:
-        sample, *others = split_in_mode(folded.sample, mode)
+        sample, *others = split_in_mode(folded.sample, mode, ctx.get_engine_version())
     except MySQLError:
         return None  # the whole statement gives the right message
     if others or sample.param_count != len(folded.bound) or may_warn_for_units(sample):

@@ -115,7 +115,7 @@ class Planning:
 
     def split(self, ctx: SessionContext, sql: str) -> list[Statement]:
         """Split SQL text into statements according to the session's sql_mode."""
-        return split_in_mode(sql, ctx.settings.sql_mode)
+        return split_in_mode(sql, ctx.settings.sql_mode, self.catalog.engine_version)
 
     async def plan_any(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
         """Plan a statement of any size, in a worker thread if it is expensive.
@@ -237,12 +237,16 @@ class Planning:
     async def split_in_thread(self, ctx: SessionContext, sql: str, mode: SqlMode | None = None) -> list[Statement]:
         """Split long SQL text according to `mode`, which defaults to the session's sql_mode."""
         mode = ctx.settings.sql_mode if mode is None else mode
-        return await self._threads.run(ctx, len(sql), partial(split_in_mode, sql, mode))
+        return await self._threads.run(ctx, len(sql), partial(split_in_mode, sql, mode, self.catalog.engine_version))
 
     async def read_statement(self, ctx: SessionContext, sql: str, mode: SqlMode) -> Statement:
         """Tokenize a text of any length. Raises 1064 or 1065 unless it has exactly one statement."""
         is_long = len(sql) > LONG_SQL_THRESHOLD
-        found = await self.split_in_thread(ctx, sql, mode) if is_long else split_in_mode(sql, mode)
+        found = (
+            await self.split_in_thread(ctx, sql, mode)
+            if is_long
+            else split_in_mode(sql, mode, self.catalog.engine_version)
+        )
         if len(found) != 1:
             raise mysql_error(ER.EMPTY_QUERY) if not found else syntax_error(found[1].text, 0)
         return found[0]

@@ -57,7 +57,7 @@ def record_source(ctx: SessionContext, source: StatementSource) -> None:
     """Have the logs and digests read the running statement in the database and sql_mode of `source`."""
     running = ctx.statement.running
     if running is not None and (source.database, source.sql_mode) != (ctx.database, ctx.settings.sql_mode_text):
-        shape = make_shape("", source)
+        shape = make_shape(ctx, "", source)
         running.database = source.database
         running.backslash_escapes, running.ansi_quotes = shape.backslash_escapes, shape.ansi_quotes
 
@@ -160,7 +160,7 @@ async def try_make_entry(
     planning: Planning, ctx: SessionContext, prepared: Prepared, bound: Statement, params: Sequence[Value]
 ) -> KnownStatement | None:
     """Return the text cache entry that serves all parameters of the same kinds, or None if there can't be one."""
-    counter, shape = counter_of(bound.type), make_shape(bound.type, prepared.source)
+    counter, shape = counter_of(bound.type), make_shape(ctx, bound.type, prepared.source)
     if is_transaction_control(bound):
         return KnownStatement(None, bound.type, counter, bound, shape=shape)
     if bound.type not in PARAMETERIZED_STATEMENTS or has_several_rows(bound):
@@ -184,6 +184,8 @@ async def try_make_entry(
     return entry if same_values(entry.bind(prepared.values(params)), extracted) else None
 
 
-def make_shape(keyword: str, source: StatementSource) -> StatementShape:
+def make_shape(ctx: SessionContext, keyword: str, source: StatementSource) -> StatementShape:
     mode = parse_sql_mode(source.sql_mode)
-    return StatementShape(keyword, SqlMode.NO_BACKSLASH_ESCAPES not in mode, SqlMode.ANSI_QUOTES in mode)
+    return StatementShape(
+        keyword, SqlMode.NO_BACKSLASH_ESCAPES not in mode, SqlMode.ANSI_QUOTES in mode, version=ctx.get_engine_version()
+    )

@@ -41,7 +41,7 @@ def deallocate(ctx: SessionContext, statement: Statement) -> None:
 def is_stored_call(ctx: SessionContext, statement: Statement) -> bool:
     """Return True if EXECUTE calls a stored procedure, which may have several results."""
     source = ctx.prepared_sql.get(statement.tokens[1].strip("`").lower()) if len(statement.tokens) > 1 else None
-    return source is not None and call.is_stored_call(_split_source(source), source.database)
+    return source is not None and call.is_stored_call(_split_source(ctx, source), source.database)
 
 
 def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSource, Statement]:
@@ -56,7 +56,7 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
     if len(tokens) % 2 or set(tokens[4::2]) - {","}:
         raise mysql_error(ER.PARSE_ERROR, " ".join(tokens[3:])[:80], 1)
     values = [_user_variable(ctx, name) for name in names]
-    bound = bind(_split_source(source), values, marks_numbers=True)
+    bound = bind(_split_source(ctx, source), values, marks_numbers=True)
     if ctx.statement.running is not None and ctx.statement.running.type == "EXECUTE":
         # The logs and digests show the statement that runs, because its name alone says nothing.
         ctx.statement.running.sql, ctx.statement.running.params, ctx.statement.running.type = (
@@ -88,8 +88,8 @@ async def _call(runner: ProgramRunner, ctx: SessionContext, statement: Statement
                 yield result
 
 
-def _split_source(source: StatementSource) -> Statement:
-    return split_in_mode(source.sql, parse_sql_mode(source.sql_mode))[0]
+def _split_source(ctx: SessionContext, source: StatementSource) -> Statement:
+    return split_in_mode(source.sql, parse_sql_mode(source.sql_mode), ctx.get_engine_version())[0]
 
 
 def _user_variable(ctx: SessionContext, token: str) -> Value:

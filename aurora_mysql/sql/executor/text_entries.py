@@ -60,7 +60,12 @@ def learn_text(
         nulls_of(extracted),
         warnings=warnings if cached is None else (*warnings, *cached.hint_warnings),
         hints=read_hints(statement) if statement.hints else None,
-        shape=StatementShape(statement.type, text.settings.backslash_escapes, text.settings.ansi_quotes),
+        shape=StatementShape(
+            statement.type,
+            text.settings.backslash_escapes,
+            text.settings.ansi_quotes,
+            version=services.engine_version,
+        ),
         hex_cells=hex_cells,
     )
     cache.learn(normalized.key, text.environment, entry, normalized.literals)

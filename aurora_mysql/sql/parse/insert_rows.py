@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.core._native import TextRows
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.fingerprint import find_first_row, parameterize
@@ -31,7 +32,7 @@ _CONSTANT_KINDS = frozenset("siIdDf")
 _OPERATORS = {CONCATENATION: "||", "||": "OR"}
 
 
-def try_read_rows(sql: str, mode: SqlMode) -> Statement | None:
+def try_read_rows(sql: str, mode: SqlMode, version: EngineVersion = MYSQL_80) -> Statement | None:
     """Return the sample of a single INSERT or REPLACE with its `rows`, or None if the whole text must be tokenized."""
     head = _HEAD.match(sql, 0, SLICE_CHARS)
     if head is None or SqlMode.NO_BACKSLASH_ESCAPES in mode or sql.find(")", head.end(), SLICE_CHARS) < 0:
@@ -43,7 +44,9 @@ def try_read_rows(sql: str, mode: SqlMode) -> Statement | None:
     if len(sample) + len(body) - end > SLICE_CHARS or not _TAIL.match(body, end):
         return None
     try:
-        statement, *others = split_in_mode(head[0] + (sample + body[end:]).decode(errors="surrogatepass"), mode)
+        statement, *others = split_in_mode(
+            head[0] + (sample + body[end:]).decode(errors="surrogatepass"), mode, version
+        )
         return None if others else _try_attach(replace(statement, text=sql), rows, sample.decode(), counts)
     except MySQLError:
         return None  # the tokenizer reports the error with its position in the whole text

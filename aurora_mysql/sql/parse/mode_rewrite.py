@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import re
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.sql.parse.ddl.pipes import pipes_to_concat
 from aurora_mysql.sql.parse.grammar.operators import CONCATENATION, NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
+from aurora_mysql.sql.parse.tokens.keywords import RESERVED_BY_84
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import (
     PARAMETERIZED_STATEMENTS,
@@ -41,28 +43,28 @@ _SYNTAX_BITS = (
 ).value  # fmt: skip
 
 
-def split_in_mode(sql: str, mode: SqlMode) -> list[Statement]:
-    """Split SQL text into statements according to the sql_mode `mode`.
+def split_in_mode(sql: str, mode: SqlMode, version: EngineVersion = MYSQL_80) -> list[Statement]:
+    """Split SQL text into statements according to the sql_mode `mode`. A client's text needs the cluster's `version`.
 
     Raises:
         MySQLError: 1064.
     """
     if not mode.value & _SYNTAX_BITS:
-        return split(sql)
-    statements = _split_and_rewrite(sql, mode)
+        return split(sql, version=version)
+    statements = _split_and_rewrite(sql, mode, version)
     if any(map(is_program_creation, statements)):
         backslash = SqlMode.NO_BACKSLASH_ESCAPES not in mode
-        originals = split(sql, ansi_quotes=SqlMode.ANSI_QUOTES in mode, backslash=backslash)
+        originals = split(sql, ansi_quotes=SqlMode.ANSI_QUOTES in mode, backslash=backslash, version=version)
         for statement, original in zip(statements, originals, strict=False):
             if is_program_creation(statement):
                 statement.written = original.written or original.text
     return statements
 
 
-def _split_and_rewrite(sql: str, mode: SqlMode) -> list[Statement]:
+def _split_and_rewrite(sql: str, mode: SqlMode, version: EngineVersion) -> list[Statement]:
     if SqlMode.ANSI_QUOTES in mode and '"' in sql:
         sql = ansi_to_backticks(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
-    statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+    statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode, version=version)
     if SqlMode.NO_BACKSLASH_ESCAPES in mode and "\\" in sql:
         statements = [
             statement if is_parsed_in_mode(statement) else split(escape_backslashes(statement.text, mode))[0]
@@ -117,7 +119,8 @@ def quote_for_mode(text: str, mode: SqlMode, *, quotes_all: bool = True) -> str:
         quoted, name = match.group(), match.group()[1:-1]
         if quoted[0] != "`":
             return quoted
-        if not quotes_all and _PLAIN_NAME.fullmatch(name) and name.upper() not in KEYWORDS:
+        is_keyword = name.upper() in KEYWORDS or name.upper() in RESERVED_BY_84
+        if not quotes_all and _PLAIN_NAME.fullmatch(name) and not is_keyword:
             return name
         return '"' + name.replace("``", "`").replace('"', '""') + '"' if SqlMode.ANSI_QUOTES in mode else quoted
 

@@ -31,6 +31,8 @@ def find_verb(statement: Statement) -> str:
 
 
 def returns_rows(statement: Statement) -> bool:
+    if statement.type in ("EXPLAIN", "DESCRIBE", "DESC"):
+        return ("JSON", "INTO") not in pairwise(token.strip("'\"").upper() for token in statement.tokens[3:6])
     return find_verb(statement) in _RESULT_STATEMENTS
 
 

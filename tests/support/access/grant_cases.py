@@ -7,12 +7,17 @@ differ, it follows MySQL's on lines that start with ``~``. `scripts/access --rec
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pymysql
 
-from aurora_mysql.sql.access.privileges import DYNAMIC_PRIVILEGES, STATIC_PRIVILEGES
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
+from aurora_mysql.sql.access.privileges import (
+    STATIC_PRIVILEGES,
+    list_dynamic_privileges,
+)
 from tests.support.local_server import query
 
 FILES = sorted((Path(__file__).parents[2] / "golden/grants").glob("*.txt"))
@@ -50,12 +55,12 @@ def read_cases(path: Path) -> dict[str, list[Step]]:
     return cases
 
 
-def record(port: int) -> None:
+def record(port: int, files: Sequence[Path] = FILES) -> None:
     """Rewrite the answers of all cases with those of the MySQL server on `port`."""
     with pymysql.connect(host="127.0.0.1", port=port, user="root") as root:
         query(root, "CREATE USER IF NOT EXISTS admin")
         query(root, "GRANT ALL ON *.* TO admin WITH GRANT OPTION")
-    for path in FILES:
+    for path in files:
         lines = []
         for title, steps in read_cases(path).items():
             lines.append(f"== {title}")
@@ -119,5 +124,8 @@ def _list_grants(admin: pymysql.Connection) -> set[str]:
                 lines |= {line.replace("ALL PRIVILEGES", kind) for kind in ("<all static>", "<all dynamic>")}
             else:
                 line = line.replace(", ".join(STATIC_PRIVILEGES), "<all static>")
-                lines.add(line.replace(",".join(sorted(DYNAMIC_PRIVILEGES)), "<all dynamic>"))
+                for version in ENGINE_VERSIONS.values():
+                    dynamic = list_dynamic_privileges(version)
+                    line = line.replace(",".join(sorted(dynamic)), "<all dynamic>")
+                lines.add(line)
     return {line.replace("@`%`", "").replace("`", "") for line in lines}

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.cluster.process.instance_rpc import SqlValue, WriterRpc
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.group_parameters import ParameterValue
@@ -36,6 +37,8 @@ DEFAULTS: Values = {
 _RUNNING_NAMES = {
     name for name in DEFAULTS if name not in _DERIVED and "character_set" not in name and "collation" not in name
 }
+#: A cluster whose engine version lacks one of these counts as having its default.
+_LATER_DEFAULTS = {name: DEFAULTS[name] for name in _RUNNING_NAMES if VARIABLES[name].since > MYSQL_80}
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +61,7 @@ async def read_variables(cluster: ClusterRef) -> WriterVariables:
     )
     return WriterVariables(
         writer=next((str(value) for name, value in current if name == "aurora_server_id"), ""),
-        running=_parse([row for row in current if row[0] in _RUNNING_NAMES]),
+        running=_LATER_DEFAULTS | _parse([row for row in current if row[0] in _RUNNING_NAMES]),
         persisted=_parse([row for row in stored if row[0] not in SERVER_MODES]),
         assigned=assigned,
     )

@@ -146,7 +146,13 @@ def describe_running(ctx: SessionContext, running: RunningStatement, query_id: i
     """Return the record of a statement as it stands now. This only reads, so the load sampler's thread calls it too."""
     latency_s, shape = perf_counter() - running.began_s, running.shape
     if shape is None or (shape.dialect is None and running.dialect is not None):
-        shape = StatementShape(running.type, running.backslash_escapes, running.ansi_quotes, dialect=running.dialect)
+        shape = StatementShape(
+            running.type,
+            running.backslash_escapes,
+            running.ansi_quotes,
+            dialect=running.dialect,
+            version=ctx.get_engine_version(),
+        )
     privileges = tuple(running.privileges)  # another thread may be adding to the set
     is_other_type, duckdb_reason = running.type and running.type not in NATIVE_TYPES, None
     if ctx.usage.used_duckdb:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
+from functools import cache
 from typing import Any, Literal
 
 from aurora_mysql import __version__
-from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION
+from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION, MYSQL_80, MYSQL_84, EngineVersion
 from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE, VariableFields
 from aurora_mysql.sql.context.variables.read_only_variables import FIXED
@@ -72,6 +73,8 @@ class Variable:
     choices: tuple[str, ...] = ()
     #: Only a parameter group can set it.
     is_static: bool = False
+    #: The first engine version that has the variable.
+    since: EngineVersion = MYSQL_80
 
     @property
     def dynamic(self) -> bool:
@@ -350,10 +353,35 @@ VARIABLES: dict[str, Variable] = {
     "temptable_max_mmap": _number(HARMLESS, 1 << 30, scope="global"),
     "temptable_max_ram": _number(HARMLESS, 1 << 30, 2 << 20, scope="global"),
     "temptable_use_mmap": Variable(HARMLESS, True, "global"),
-    "terminology_use_previous": Variable(HARMLESS, "NONE", choices=("NONE", "BEFORE_8_0_26")),
+    "terminology_use_previous": Variable(HARMLESS, "NONE", choices=("NONE", "BEFORE_8_0_26", "BEFORE_8_2_0")),
     "transaction_alloc_block_size": _number(HARMLESS, 8192, 1024, 131072),
     "transaction_prealloc_size": _number(HARMLESS, 4096, 1024, 131072),
     "use_secondary_engine": Variable(HARMLESS, "ON", "session", choices=("OFF", "ON")),
+    # added in MySQL 8.4
+    "explain_json_format_version": Variable(APPLIED, 1, low=1, high=2, since=MYSQL_84),
+    "performance_schema_max_meter_classes": Variable(HARMLESS, 30, "global", high=64, is_static=True, since=MYSQL_84),
+    "performance_schema_max_metric_classes": Variable(
+        HARMLESS, 600, "global", high=11_000, is_static=True, since=MYSQL_84
+    ),
+    "restrict_fk_on_non_standard_key": Variable(APPLIED, True, since=MYSQL_84),
+    "set_operations_buffer_size": Variable(HARMLESS, 262144, low=16384, since=MYSQL_84),
+    "tls_certificates_enforced_validation": Variable(Effect.READ_ONLY, False, "global", since=MYSQL_84),
+    # This is older, but on 8.4 it is where clients find the default authentication plugin.
+    "authentication_policy": Variable(Effect.READ_ONLY, "*,,", "global", since=MYSQL_84),
+}
+#: The defaults that MySQL 8.4 has changed. No result depends on them.
+_DEFAULTS_OF_84: dict[str, VariableValue] = {
+    "group_replication_consistency": "BEFORE_ON_PRIMARY_FAILOVER",
+    "innodb_io_capacity": 10_000,
+    "innodb_io_capacity_max": 20_000,
+    "innodb_log_buffer_size": 64 << 20,
+    "innodb_purge_threads": 1,
+    "optimizer_switch": _OPTIMIZER_SWITCH + ",hash_set_operations=on",
+    "performance_schema_max_memory_classes": 470,
+    "performance_schema_max_rwlock_classes": 100,
+    "performance_schema_max_statement_classes": 220,
+    "temptable_max_mmap": 0,
+    "temptable_use_mmap": False,
 }
 #: Variables whose session values have effects outside the session. Setting them requires SESSION_VARIABLES_ADMIN.
 RESTRICTED = frozenset(
@@ -374,7 +402,15 @@ HINTABLE = frozenset(
      "read_buffer_size", "read_rnd_buffer_size", "secondary_engine_cost_threshold", "select_into_buffer_size",
      "sort_buffer_size", "sql_auto_is_null", "sql_big_selects", "sql_buffer_result", "sql_mode", "sql_safe_updates",
      "sql_select_limit", "time_zone", "timestamp", "tmp_table_size", "unique_checks", "updatable_views_with_limit",
-     "use_secondary_engine", "windowing_use_high_precision")
+     "use_secondary_engine", "windowing_use_high_precision", "set_operations_buffer_size")
 )  # fmt: skip
 VARIABLES |= {name: _fixed(fields["default"]) for name, fields in FIXED.items()}
 VARIABLES |= define_static(HARMLESS, TUNING) | define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE)
+
+
+@cache
+def list_variables(version: EngineVersion) -> Mapping[str, Variable]:
+    """Return the variables of an engine version, with its defaults. No version removes a variable."""
+    defaults = _DEFAULTS_OF_84 if version >= MYSQL_84 else {}
+    existing = {name: variable for name, variable in VARIABLES.items() if variable.since <= version}
+    return existing | {name: replace(existing[name], default=default) for name, default in defaults.items()}

@@ -137,3 +137,13 @@ def _charset(name: str, value: Value) -> str:
     if name in ("character_set_client", "character_set_results") and text.lower() in WIDE_CHARSETS:
         raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, text)
     return get_collation(text).name if name.startswith("collation_") else get_charset(text).name
+
+
+def warn_if_deprecated(name: str, value: Value, warn: Warn) -> None:
+    if name != "restrict_fk_on_non_standard_key":
+        return
+    if value:
+        warn("Warning", ER.WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT, f"'{name}' is deprecated in MySQL 8.4.")
+    else:
+        warning = mysql_error(ER.WARN_DEPRECATED_WITH_NOTE, name, "Give each foreign key a unique key in its parent.")
+        warn("Warning", warning.errno, warning.message)

@@ -24,6 +24,8 @@ def list_affected_names(before: Catalog, after: Catalog) -> tuple[str, ...] | No
 
     No plan depends on accounts or grants: privileges are checked again for each version of the catalog.
     """
+    if before.major_version != after.major_version:
+        return None
     if before.globals is not after.globals or any(after.databases.get(k) is not v for k, v in before.databases.items()):
         return None
     changed_objects = _list_changed(before.objects, after.objects)

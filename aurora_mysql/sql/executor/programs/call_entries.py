@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, KnownStatements, cut, nulls_of
 from aurora_mysql.sql.executor.prepared_plans import make_shape
 from aurora_mysql.sql.parse.bound_values import list_value_kinds
@@ -15,19 +16,21 @@ from aurora_mysql.sql.result import Value
 _COUNTER = "Com_call_procedure"
 
 
-def learn_call(cache: KnownStatements, environment: Hashable, source: StatementSource, statement: Statement) -> None:
+def learn_call(
+    ctx: SessionContext, cache: KnownStatements, environment: Hashable, source: StatementSource, statement: Statement
+) -> None:
     if (found := cut(source.sql)) is None or cache.get(found.key, environment) is not None:
         return
     if has_same_literals(found.literals, [value for _, value in statement.literals.values()]):
         cache.learn(
-            found.key, environment, KnownStatement(None, "CALL", _COUNTER, shape=make_shape("CALL", source)), ()
+            found.key, environment, KnownStatement(None, "CALL", _COUNTER, shape=make_shape(ctx, "CALL", source)), ()
         )
 
 
 def learn_prepared_call(
-    cache: KnownStatements, environment: Hashable, prepared: Prepared, params: Sequence[Value]
+    ctx: SessionContext, cache: KnownStatements, environment: Hashable, prepared: Prepared, params: Sequence[Value]
 ) -> None:
     if (kinds := list_value_kinds(params)) is not None and cache.get(prepared.make_key(kinds), environment) is None:
-        nulls, shape = nulls_of(prepared.values(params)), make_shape("CALL", prepared.source)
+        nulls, shape = nulls_of(prepared.values(params)), make_shape(ctx, "CALL", prepared.source)
         entry = KnownStatement(None, "CALL", _COUNTER, nulls=nulls, shape=shape, has_cells=True)
         cache.learn(prepared.make_key(kinds), environment, entry, ())

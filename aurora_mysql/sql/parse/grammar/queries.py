@@ -203,15 +203,23 @@ def _parse_select(cursor: GrammarCursor) -> Node:
             add_joins(cursor, select)
     add_where(cursor, select)
     if cursor.accept("GROUP", "BY"):
-        select.args["group"] = group = make_node(exp.Group, expressions=cursor.comma_list(parse_group_term))
-        if cursor.peek() == "ROLLUP":
-            cursor.expect("WITH", "ROLLUP")
-            group.args["rollup"] = [exp.Rollup()]
+        select.args["group"] = _parse_group(cursor)
     if cursor.accept("HAVING"):
         select.args["having"] = make_node(exp.Having, this=parse_expression(cursor))
     if cursor.accept("WINDOW"):
         select.args["windows"] = cursor.comma_list(_parse_named_window)
     return select
+
+
+def _parse_group(cursor: GrammarCursor) -> Node:
+    if cursor.symbol == "ROLLUP" and cursor.peek() == "(":
+        cursor.advance()
+        return make_node(exp.Group, expressions=cursor.enclosed_list(parse_expression), rollup=[exp.Rollup()])
+    group = make_node(exp.Group, expressions=cursor.comma_list(parse_group_term))
+    if cursor.peek() == "ROLLUP":
+        cursor.expect("WITH", "ROLLUP")
+        group.args["rollup"] = [exp.Rollup()]
+    return group
 
 
 def _parse_select_modifiers(cursor: GrammarCursor) -> tuple[Node | None, list[Node] | None]:

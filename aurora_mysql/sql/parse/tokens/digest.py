@@ -13,8 +13,9 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.sql.parse.tokens.keywords import word_set
-from aurora_mysql.sql.parse.tokens.statement import SERVER_VERSION
+from aurora_mysql.sql.parse.tokens.version_comments import disable_later_comments
 from aurora_mysql.util.memoize import bounded_cache
 
 #: max_digest_length. As in MySQL, a token takes 2 bytes, and an identifier 2 more and its name.
@@ -87,8 +88,7 @@ def _token_pattern(backslash_escapes: bool, ansi_quotes: bool) -> re.Pattern[str
     next_row = rf"\s*+,\s*+\({value}{more_values}\s*+\)"
     word = r"[\w$\xa1-\U0010ffff]++"
     quoted = "|".join(f"Q[^Q]*+{_repeat('QQ[^Q]*+')}Q?".replace("Q", quote) for quote in ('`"' if ansi_quotes else "`"))
-    later_version = rf"!(?:\d{{6}}|9\d{{4}}|8(?!{str(SERVER_VERSION)[1:3]})\d{{4}})"
-    comment = rf"(?:--(?=[\s\x00-\x1f]|\Z)|\#)[^\n]*+|/\*(?:{later_version}|(?![!+])).*?(?:\*/|\Z)|/\*!\d*+"
+    comment = r"(?:--(?=[\s\x00-\x1f]|\Z)|\#)[^\n]*+|/\*(?![!+]).*?(?:\*/|\Z)|/\*!\d*+"
     name = rf"@{{0,2}}(?:{word}|{quoted})" + _repeat(rf"\.{word}")
     operator = r"/\*\+|\*/(?!\*)|<=>|->>|->|:=|<<|>>|<=|>=|<>|!=|\|\||&&|."
     alternatives = (
@@ -99,9 +99,14 @@ def _token_pattern(backslash_escapes: bool, ansi_quotes: bool) -> re.Pattern[str
     return re.compile(r"\s*+" + _repeat(rf"(?:{comment})\s*+") + f"(?:{'|'.join(alternatives)})", re.DOTALL)
 
 
-def compute_digest(sql: str, *, backslash_escapes: bool = True, ansi_quotes: bool = False) -> Digest:
+def compute_digest(
+    sql: str, *, backslash_escapes: bool = True, ansi_quotes: bool = False, version: EngineVersion = MYSQL_80
+) -> Digest:
     """Return the digest of one statement."""
-    matches = _token_pattern(backslash_escapes, ansi_quotes).finditer(sql, 0, MAX_SCANNED_CHARS)
+    text = sql[:MAX_SCANNED_CHARS]
+    if "/*!" in text:
+        text = disable_later_comments(text, version)
+    matches = _token_pattern(backslash_escapes, ansi_quotes).finditer(text)
     return _digest_of(tuple(map(re.Match.groups, islice(matches, _MAX_TOKENS))), len(sql) > MAX_SCANNED_CHARS)
 
 

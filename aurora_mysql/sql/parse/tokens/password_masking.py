@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections import deque
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.tokens.lenient_tokens import SLICE_CHARS, scan_tokens
 from aurora_mysql.util.redaction import SECRET, SECRET_PROCEDURES
@@ -47,14 +48,22 @@ _MAX_LEFT_STRINGS = 16
 _ROW_WRITES = ("INSERT", "REPLACE", "UPDATE", "DELETE")
 
 
-def mask_statement(text: str, errno: int = 0, backslash_escapes: bool = True, ansi_quotes: bool = False) -> str:
+def mask_statement(
+    text: str,
+    errno: int = 0,
+    backslash_escapes: bool = True,
+    ansi_quotes: bool = False,
+    version: EngineVersion = MYSQL_80,
+) -> str:
     """Return `text` with ``<secret>`` in place of each password. `errno` is the statement's error, or 0."""
     if len(text) <= SLICE_CHARS:
-        return _mask(text, len(text), errno, backslash_escapes, ansi_quotes) if _may_have_password(text) else text
+        return (
+            _mask(text, len(text), errno, backslash_escapes, ansi_quotes, version) if _may_have_password(text) else text
+        )
     for start in reversed(range(0, len(text), SLICE_CHARS)):
         end = start + SLICE_CHARS + _OVERLAP_CHARS
         if _may_have_password(text[start:end]):
-            return _mask(text, end + _OVERLAP_CHARS, errno, backslash_escapes, ansi_quotes)
+            return _mask(text, end + _OVERLAP_CHARS, errno, backslash_escapes, ansi_quotes, version)
     return text
 
 
@@ -71,12 +80,14 @@ def _may_have_password(text: str) -> bool:
     )
 
 
-def _mask(text: str, last_candidate: int, errno: int, backslash_escapes: bool, ansi_quotes: bool) -> str:
+def _mask(
+    text: str, last_candidate: int, errno: int, backslash_escapes: bool, ansi_quotes: bool, version: EngineVersion
+) -> str:
     """Mask `text`, in which no password is introduced after the offset `last_candidate`."""
     parts: list[str] = []
     copied = 0
     statement, left = _Statement(errno), _LeftOperand()
-    for kind, start, end in scan_tokens(text, backslash_escapes, ansi_quotes):
+    for kind, start, end in scan_tokens(text, backslash_escapes, ansi_quotes, version):
         if start > last_candidate and not statement.may_have_more_secrets:
             break
         if kind == "comment":

@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.core._native import TextRows
 from aurora_mysql.core.types import LongStatement
 from aurora_mysql.errors import ER, MySQLError, mysql_error
@@ -22,10 +23,8 @@ from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syn
 from aurora_mysql.sql.parse.tokens.literal_lists import try_read_list
 from aurora_mysql.sql.parse.tokens.program_blocks import has_open_block
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher
+from aurora_mysql.sql.parse.tokens.version_comments import read_marker
 from aurora_mysql.sql.result import Value
-
-#: The contents of version comments up to this server version are executed.
-SERVER_VERSION = 80_099
 
 #: An ASCII word, quoted name or punctuation mark that needs no further handling. A word before a quote may be a prefix.
 _PLAIN_TOKEN = re.compile(r"`[^`]*+`(?!`)|[,()=]|\.(?!\d)|[A-Za-z_][A-Za-z0-9_]*+(?![$']|[^\x00-\x7f])")
@@ -123,10 +122,11 @@ def split(
     backslash: bool = True,
     starts: list[int] | None = None,
     reads_lists: bool = True,
+    version: EngineVersion = MYSQL_80,
 ) -> list[Statement]:
     """Return the non-empty statements in `sql`. `starts` receives the token offsets of the first statement.
 
-    With `reads_lists`, the literals of a long IN list become one token.
+    With `reads_lists`, the literals of a long IN list become one token. A client's text needs the cluster's `version`.
 
     Raises:
         MySQLError: 1064 for an unterminated string, identifier or comment.
@@ -231,8 +231,8 @@ def split(
             else:
                 finish(start)
         elif kind == "open":
-            version = m.group("version")
-            if version is not None and int(version) > SERVER_VERSION:
+            is_executed, offset = read_marker(sql, start, version)
+            if not is_executed:
                 end = sql.find("*/", offset)
                 offset = length if end < 0 else end + 2
             else:

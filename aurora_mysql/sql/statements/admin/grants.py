@@ -7,6 +7,7 @@ import itertools
 from collections.abc import Collection
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level, routine_level
+from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import (
@@ -28,6 +29,7 @@ from aurora_mysql.sql.access.privileges import (
     granted_roles,
     privileges_at_level,
     privileges_of,
+    translate_privileges,
 )
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import SystemTables
@@ -103,7 +105,9 @@ def _check_level(plan_ctx: PlanContext, requested: PrivilegeList, database: str,
         raise mysql_error(ER.DBACCESS_DENIED_ERROR, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
     if requested.columns and (not table or parse_routine_level(table) is not None):
         raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
-    if requested.names.intersection(STATIC_PRIVILEGES) - privileges_at_level(database, table):
+    if requested.names.intersection(STATIC_PRIVILEGES) - privileges_at_level(
+        database, table, plan_ctx.catalog.engine_version
+    ):
         raise (
             mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
             if table
@@ -202,16 +206,17 @@ def _check_grantor(catalog: Catalog, account: Account, choice: roles.RoleSelecto
 def merge_grant(catalog: Catalog, account: Account, level: tuple[str, str], added: PrivilegeList) -> Grant | None:
     """Return the account's grant at `level` with `added` merged in, or None if it would be empty."""
     held = catalog.grants.get((*account, *level)) or Grant(*account, *level, frozenset())
-    merged = held.privileges | added.names
+    version = catalog.engine_version
+    merged = translate_privileges(held.privileges | added.names, version)
     if ALL in merged:
         merged = frozenset({ALL})
     grant = dataclasses.replace(held, privileges=merged, columns=_merge_columns(held.columns, added.columns))
-    new = (GLOBAL_PRIVILEGES if ALL in added.names else added.names) & DYNAMIC_PRIVILEGES
-    grantable = grantable_privileges(held) | new if added.option else grantable_privileges(held)
+    new = privileges_of(Grant(*account, *level, added.names), version) & DYNAMIC_PRIVILEGES
+    grantable = grantable_privileges(held, version) | new if added.option else grantable_privileges(held, version)
     # If only dynamic privileges are granted, GRANT OPTION applies only to them.
     option = held.grant_option or (added.option and not (added.names and added.names <= DYNAMIC_PRIVILEGES))
     grant = dataclasses.replace(grant, grant_option=option, grantable=None)
-    if grantable != grantable_privileges(grant):
+    if grantable != grantable_privileges(grant, version):
         grant = dataclasses.replace(grant, grantable=grantable)
     return grant if merged or grant.grant_option or grant.columns else None
 
@@ -264,7 +269,7 @@ def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 if database and (held is None or not _list_columns(removed.columns) <= _list_columns(held.columns)):
                     raise_or_warn(ctx, _no_grant_error(*account, table), lenient=lenient)
                 if held is not None:
-                    grants[(*account, database, table)] = _subtract_privileges(held, removed)
+                    grants[(*account, database, table)] = _subtract_privileges(held, removed, catalog.engine_version)
         for name in unknown:
             ctx.warn(
                 "Warning",
@@ -291,13 +296,13 @@ def _no_grant_error(user: str, host: str, table: str) -> MySQLError:
     )
 
 
-def _subtract_privileges(held: Grant, requested: PrivilegeList) -> Grant | None:
+def _subtract_privileges(held: Grant, requested: PrivilegeList, version: EngineVersion) -> Grant | None:
     """Return the grant without the revoked privileges. Revoking a table privilege also revokes it on the columns."""
     names = held.privileges
     if ALL in requested.names:
         names = frozenset()
     elif ALL in names and requested.names:
-        names = privileges_of(held)
+        names = privileges_of(held, version)
     revoked = {(name, column.lower()) for name, column in requested.columns}
     columns = frozenset(
         (name, column)
@@ -307,7 +312,7 @@ def _subtract_privileges(held: Grant, requested: PrivilegeList) -> Grant | None:
     keep = held.grant_option and not requested.option
     remaining = dataclasses.replace(
         held,
-        privileges=names - requested.names,
+        privileges=translate_privileges(names, version) - translate_privileges(requested.names, version),
         grant_option=keep,
         columns=columns,
         grantable=None if requested.option else held.grantable,
@@ -331,6 +336,7 @@ def grants_text(
 ) -> list[str]:
     """Return the lines of SHOW GRANTS for `account`, including the privileges of the roles in `using`."""
     grantee = quote_account(*account)
+    version = catalog.engine_version
     accounts = {account, *using}
     levels: dict[tuple[str, str], list[Grant]] = {("", ""): []}
     for grant in catalog.grants.values():
@@ -339,11 +345,13 @@ def grants_text(
     lines = []
     for level in sorted(levels, key=_order_level):
         grants, where = levels[level], _format_level(*level)
-        names = frozenset[str]().union(*map(privileges_of, grants))
-        dynamic, grantable = names & DYNAMIC_PRIVILEGES, frozenset[str]().union(*map(grantable_privileges, grants))
+        names = frozenset(name for grant in grants for name in privileges_of(grant, version))
+        dynamic = names & DYNAMIC_PRIVILEGES
+        grantable = frozenset(name for grant in grants for name in grantable_privileges(grant, version))
+        existing = privileges_at_level(*level, version)
         option = any(grant.grant_option for grant in grants)
         # One line can describe all global privileges only if they agree about GRANT OPTION.
-        is_all = names == privileges_at_level(*level) and grantable == (dynamic if option else frozenset())
+        is_all = names >= existing and grantable == (dynamic if option else frozenset())
         if is_all and names != ROUTINE_PRIVILEGES and (level[0] or any(ALL in grant.privileges for grant in grants)):
             listed = [(ALL, option)]
         else:

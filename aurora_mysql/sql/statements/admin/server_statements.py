@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection
 
+from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, ConfigError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.access.grant_rules import is_system_session
+from aurora_mysql.sql.access.grant_rules import is_system_session, require_any
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
@@ -95,7 +96,11 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             logs.update(_LOG_KINDS[log_kind] if log_kind else LOG_NAMES)
             rotates_binlog |= log_kind in (None, "BINARY")
         words.add(word)
-        plan_ctx.require(_FLUSH_PRIVILEGES.get(word, "RELOAD"))
+        if word == "PRIVILEGES":
+            reported = "FLUSH_PRIVILEGES" if plan_ctx.catalog.engine_version >= MYSQL_84 else "RELOAD"
+            require_any(plan_ctx, (reported, "", ""), ("FLUSH_PRIVILEGES", "", ""))
+        else:
+            plan_ctx.require(_FLUSH_PRIVILEGES.get(word, "RELOAD"))
         if not cur.accept_op(","):
             break
     cur.expect_end()
@@ -151,15 +156,19 @@ def plan_use(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
     """Make `name` the current database. Raises 1049, 1044."""
+    ctx.database = resolve_database(catalog, ctx, name)
+
+
+def resolve_database(catalog: Catalog, ctx: SessionContext, name: str) -> str:
+    """Return the stored name of a database that the session may use. Raises 1049, 1044."""
     name = fold_name(name, catalog)
     if name.lower() in ("information_schema", "performance_schema"):
-        ctx.database = name.lower()
-        return
+        return name.lower()
     if not Visibility(catalog, ctx).can_use(name):
         raise mysql_error(ER.DBACCESS_DENIED_ERROR, ctx.user.user, ctx.client.login_host or ctx.user.host, name)
     if name not in catalog.databases and name.lower() not in ("mysql", "sys"):
         raise mysql_error(ER.BAD_DB_ERROR, name)
-    ctx.database = name
+    return name
 
 
 def plan_alter_instance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

@@ -25,6 +25,7 @@ from aurora_mysql.sql.statements.ddl.definition_warnings import (
 from aurora_mysql.sql.statements.ddl.functional_indexes import expand_functional_keys
 from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_alteration
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+from aurora_mysql.sql.statements.ddl.parent_keys import check_altered_references, report_missing_unique_key
 from aurora_mysql.sql.statements.ddl.partitions.alter import alter_partitions
 from aurora_mysql.sql.statements.ddl.partitions.copy import try_copy_partitions
 from aurora_mysql.sql.statements.ddl.partitions.exchange import exchange_partition
@@ -135,6 +136,7 @@ class _Alteration:
         if changes_used_default(table, altered):
             spec = self._spec = replace(spec, force_rebuild=True)
         require_primary_key(run, altered.table, spec)
+        check_altered_references(run, table, altered)
         refuse_zero_defaults(run, [c for c in altered.table.columns if c not in table.columns])
         warn_about_missing_srids(run, altered.table, (index.name for index in table.indexes))
         warn_about_definition(run, spec.options, altered.table, table, _find_renames(altered).values())
@@ -165,7 +167,8 @@ class _Alteration:
             validate_partitioning(altered.table)
             return altered
 
-        return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
+        with report_missing_unique_key(run):
+            return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
 
     @property
     def _reports_rows(self) -> bool:

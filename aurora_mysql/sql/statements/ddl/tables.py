@@ -28,6 +28,11 @@ from aurora_mysql.sql.statements.ddl.foreign_keys import rename_definition
 from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns
 from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_table
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+from aurora_mysql.sql.statements.ddl.parent_keys import (
+    check_created_references,
+    check_waiting_children,
+    report_missing_unique_key,
+)
 from aurora_mysql.sql.statements.ddl.partitions.alter import apply_partitioning
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
 from aurora_mysql.sql.statements.ddl.populate import (
@@ -123,6 +128,7 @@ async def _define_table(run: DdlRun, spec: TableSpec) -> tuple[Table, TableSpec]
         if spec.partitioning is not None:
             table = await apply_partitioning(run, table, spec.partitioning)
     require_primary_key(run, table)
+    check_created_references(run, table)
     warn_about_definition(run, spec.options, table)
     return table, spec
 
@@ -130,7 +136,8 @@ async def _define_table(run: DdlRun, spec: TableSpec) -> tuple[Table, TableSpec]
 async def _build_table(run: DdlRun, spec: TableSpec) -> Table:
     database = run.get_writable_schema(spec.database)
     build = partial(build_table, spec, database, run.catalog, run.zone, fk_checked=run.foreign_key_checks)
-    return await asyncio.to_thread(build) if spec.definition_count > THREAD_PARTS_THRESHOLD else build()
+    with report_missing_unique_key(run):
+        return await asyncio.to_thread(build) if spec.definition_count > THREAD_PARTS_THRESHOLD else build()
 
 
 def _list_parents(run: DdlRun, table: Table) -> list[Table]:
@@ -260,6 +267,7 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
             table = catalog.tables.get(source)
             if table is None:
                 raise mysql_error(ER.NO_SUCH_TABLE, *source)
+            check_waiting_children(run, catalog, target, table)
             catalog = catalog.apply(build_rename_delta(catalog, table, target))
         tables = _find_changes(before.tables, catalog.tables)
         views, triggers = _find_changes(before.views, catalog.views), _find_changes(before.triggers, catalog.triggers)

@@ -10,9 +10,11 @@ from dataclasses import dataclass
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, View
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
+from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
@@ -117,11 +119,17 @@ def get_current_definer(plan_ctx: PlanContext) -> str:
 
 
 def require_definer_privilege(plan_ctx: PlanContext, definer: str) -> None:
-    """Require SET_USER_ID to name another account, because the object will run with that account's privileges.
+    """Require a privilege to name another account, because the object will run with that account's privileges.
     Raises 1227 if only that account has SYSTEM_USER."""
     if definer != get_current_definer(plan_ctx):
-        plan_ctx.require("SET_USER_ID")
-        check_system_definer(plan_ctx.engine.catalog, plan_ctx.ctx, definer)
+        catalog = plan_ctx.engine.catalog
+        user, _, host = definer.rpartition("@")
+        may_set = has_privilege(catalog, accounts_of(catalog, plan_ctx.ctx), "SET_ANY_DEFINER", "", "")
+        # Without the privilege, the error uses the version's name for it, and doesn't tell whether the account exists.
+        plan_ctx.require("SET_ANY_DEFINER" if may_set or catalog.engine_version >= MYSQL_84 else "SET_USER_ID")
+        if may_set and (user, host.lower()) not in catalog.users:
+            plan_ctx.require("ALLOW_NONEXISTENT_DEFINER")
+        check_system_definer(catalog, plan_ctx.ctx, definer)
 
 
 def _parse_body(cur: TokenCursor) -> tuple[str, str]:

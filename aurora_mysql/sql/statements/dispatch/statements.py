@@ -19,15 +19,15 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.into_targets import mark_program_targets
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
-from aurora_mysql.sql.parse.statement_kinds import MAX_KEYWORD_LENGTH, QUERY_TYPES
+from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import (
-    PARAMETERIZED_STATEMENTS,
     STORED_VALUE,
     Statement,
     join_with_hints,
     split,
 )
+from aurora_mysql.sql.statements.admin.server_statements import resolve_database
 from aurora_mysql.sql.statements.dispatch.hex_literals import restore_hex_literals
 from aurora_mysql.sql.statements.dispatch.session_rewrites import (
     apply_auto_is_null,
@@ -48,6 +48,7 @@ from aurora_mysql.sql.statements.dml.target_check import (
 )
 from aurora_mysql.sql.statements.dml.update import plan_update
 from aurora_mysql.sql.statements.dml.view_writes import add_view_checks, rewrite_view_write
+from aurora_mysql.sql.statements.select.explain.options import try_parse_options
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
@@ -127,31 +128,25 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
 
 def plan_explanation(statement: Statement, plan_ctx: PlanContext) -> Plan:
     """Plan EXPLAIN, DESCRIBE or DESC of a statement or a table."""
-    words = [token.upper() if len(token) <= MAX_KEYWORD_LENGTH else token for token in statement.tokens[:8]]
-    if words[1:3] == ["FOR", "CONNECTION"]:
-        raise unsupported("EXPLAIN FOR CONNECTION")
-    at, form, analyze = 1, plan_ctx.ctx.get_variable("explain_format"), False
-    if len(words) > at and words[at] == "ANALYZE":
-        at, analyze, form = at + 1, True, "TREE"
-    if len(words) > at + 2 and words[at] == "FORMAT" and words[at + 1] == "=":
-        form, at = words[at + 2].strip("'\""), at + 3
-    if len(words) <= at or words[at] not in PARAMETERIZED_STATEMENTS:
+    options = try_parse_options(statement.tokens, plan_ctx.ctx.get_variable("explain_format"))
+    if options is None:
         cur = TokenCursor.from_sql(statement.text, folds_names=plan_ctx.catalog.lower_case_table_names)
         return plan_describe(cur, plan_ctx)
-    if form not in ("TRADITIONAL", "TREE", "JSON"):
-        raise mysql_error(ER.UNKNOWN_EXPLAIN_FORMAT, form)
-    inner = split(join_with_hints(statement.tokens[at:]))[0]
+    if options.database is not None:
+        plan_ctx.database = resolve_database(plan_ctx.engine.catalog, plan_ctx.ctx, options.database)
+    inner = split(join_with_hints(statement.tokens[options.start :]))[0]
     shape = parameterize(inner)
     plan_ctx.params = shape.params
-    if words[at] not in QUERY_TYPES:
-        if analyze:
-            raise unsupported(f"EXPLAIN ANALYZE {words[at]}")
+    if inner.type not in QUERY_TYPES:
+        if options.analyze:
+            raise unsupported(f"EXPLAIN ANALYZE {inner.type}")
         plan_parameterized(shape, inner, plan_ctx)
         explain_ctx = replace(plan_ctx, needs=RequiredPrivileges())  # the write's privileges are already recorded
-        return plan_explain_write(_parse(shape, inner.text, plan_ctx), inner.type, explain_ctx, form=form)
+        plan = plan_explain_write(_parse(shape, inner.text, plan_ctx), inner.type, explain_ctx, form=options.form)
+        return replace(plan, sql=inner.text, variable=options.variable)
     tree = _parse(shape, inner.text, plan_ctx)
-    plan = plan_explain(tree, plan_ctx, form=form, analyze=analyze)
+    plan = plan_explain(tree, plan_ctx, form=options.form, analyze=options.analyze)
     check_explain(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs)
     if (hint_error := unknown_key(tree, plan_ctx)) is not None:
         plan_ctx.ctx.warn("Warning", hint_error.errno, hint_error.message)  # earlier releases accepted it
-    return plan
+    return replace(plan, sql=inner.text, variable=options.variable)

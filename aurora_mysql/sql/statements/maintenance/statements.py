@@ -7,6 +7,7 @@ from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
 from aurora_mysql.engine.verify import find_mismatched_keys
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.services import InstanceServices
@@ -15,8 +16,13 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.maintenance.analyze import analyze_table
-from aurora_mysql.sql.statements.maintenance.histograms.statements import plan_histograms
+from aurora_mysql.sql.statements.maintenance.histograms.statements import (
+    list_auto_updated,
+    plan_histograms,
+    update_histograms,
+)
 from aurora_mysql.sql.statements.transactions import statements
 
 
@@ -49,10 +55,16 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     DuckDB.
     """
     keyword = cur.tokens[0].upper
-    cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
+    is_local = cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
     cur.expect_any("TABLE", "TABLES")
     names = cur.parse_list(cur.expect_name)
+    catalog = plan_ctx.catalog
+    accounts = accounts_of(catalog, plan_ctx.ctx)
+    optimizes_locally = is_local and keyword == "OPTIMIZE"
     for database, table in names:
+        if optimizes_locally and has_privilege(catalog, accounts, "OPTIMIZE_LOCAL_TABLE", "", ""):
+            plan_ctx.require("OPTIMIZE_LOCAL_TABLE")
+            continue
         for privilege in (ANY_TABLE_PRIVILEGE,) if keyword == "CHECK" else ("SELECT", "INSERT"):
             plan_ctx.require_on_table(privilege, database or plan_ctx.database, table)
     text = ColumnType("varchar", 512)
@@ -68,6 +80,8 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     ):
         pass
     cur.expect_end()
+    tables = filter(None, (catalog.table(database or plan_ctx.database, table) for database, table in names))
+    updates_histograms = keyword == "ANALYZE" and plan_ctx.engine.is_writer and any(map(list_auto_updated, tables))
 
     async def run(ctx: SessionContext) -> Result:
         qualified = {(database or ctx.database, table) for database, table in names}
@@ -97,6 +111,8 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             else:
                 if keyword != "CHECK":
                     await analyze_table(definition, plan_ctx.services, ctx)
+                if updates_histograms:
+                    await update_histograms(DdlRun(ctx, plan_ctx.engine, plan_ctx.services, schema), definition)
                 if finds_old_keys and has_old_keys(definition):
                     rows.append((full, op, "note", "Table has old collation keys; ALTER TABLE ... FORCE updates them"))
                 if keyword == "OPTIMIZE":
@@ -105,4 +121,4 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 rows.append((full, op, "status", "OK"))
         return ResultSet(columns, rows)
 
-    return ActionPlan(run, columns=columns)
+    return ActionPlan(run, schema=updates_histograms, columns=columns)

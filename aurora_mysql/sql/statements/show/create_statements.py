@@ -17,6 +17,7 @@ from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
+from aurora_mysql.sql.parse.tokens.keywords import RESERVED_BY_84
 from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.udf.numeric import my_fstr
 
@@ -294,7 +295,8 @@ def _partition_options_text(partition: Partition) -> str:
 
 
 def _quote_if_needed(name: str) -> str:
-    return name if re.fullmatch(r"[A-Za-z_][\w$]*", name) and name.upper() not in KEYWORDS else backtick(name)
+    is_keyword = name.upper() in KEYWORDS or name.upper() in RESERVED_BY_84
+    return name if re.fullmatch(r"[A-Za-z_][\w$]*", name) and not is_keyword else backtick(name)
 
 
 def _find_column_checks(table: Table) -> dict[str, Check]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from aurora_mysql.sql.access.privileges import DYNAMIC_PRIVILEGES
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.access.privileges import list_dynamic_privileges
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
 
 _ADMIN, _TABLES = "Server Admin", "Tables"
 _PROGRAMS = "Functions,Procedures"
 
-PRIVILEGES = [
+_STATIC = [
     ("Alter", _TABLES, "To alter the table"),
     ("Alter routine", _PROGRAMS, "To alter or drop stored functions/procedures"),
     ("Create", "Databases,Tables,Indexes", "To create new databases and tables"),
@@ -40,5 +43,9 @@ PRIVILEGES = [
     ("Create tablespace", _ADMIN, "To create/alter/drop tablespaces"),
     ("Update", _TABLES, "To update existing rows"),
     ("Usage", _ADMIN, "No privileges - allow connect only"),
-    *((name, _ADMIN, "") for name in sorted(DYNAMIC_PRIVILEGES)),
 ]
+
+
+def list_privileges(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    dynamic = list_dynamic_privileges(services.engine_version)
+    return [*_STATIC, *((name, _ADMIN, "") for name in sorted(dynamic))]

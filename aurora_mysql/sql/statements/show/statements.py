@@ -30,7 +30,7 @@ from aurora_mysql.sql.statements.show.information_schema.status import status_ro
 from aurora_mysql.sql.statements.show.information_schema.system import variable_rows
 from aurora_mysql.sql.statements.show.innodb_status import innodb_status
 from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter, parse_limit
-from aurora_mysql.sql.statements.show.privileges import PRIVILEGES
+from aurora_mysql.sql.statements.show.privileges import list_privileges
 from aurora_mysql.sql.statements.show.system_table_builders import (
     Heading,
     bigint,
@@ -268,7 +268,7 @@ _PLANNERS: dict[str, _Planner] = {
     "ENGINES, STORAGE ENGINES": _static_planner(
         ["Engine", "Support", "Comment", "Transactions", "XA", "Savepoints"], engine_rows
     ),
-    "PRIVILEGES": _static_planner(["Privilege", "Context", "Comment"], lambda ctx, s: list(PRIVILEGES)),
+    "PRIVILEGES": _static_planner(["Privilege", "Context", "Comment"], list_privileges),
     "PLUGINS": _static_planner(
         ["Name", "Status", "Type", "Library", "License"],
         lambda ctx, s: [(name, "ACTIVE", kind, None, "GPL") for name, kind in list_plugins(s)],

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, with_histograms
 from aurora_mysql.catalog.model import CatalogDelta, Column, Table
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
@@ -28,6 +30,7 @@ class _Request:
     columns: list[str]
     bucket_count: int = 100
     data: str | None = None
+    is_automatic: bool = False
 
 
 def plan_histograms(
@@ -59,6 +62,9 @@ def _parse_request(cur: TokenCursor) -> _Request:
         cur.expect_word("BUCKETS")
     elif not drops and cur.accept_word("USING", "DATA"):
         request.data = cur.expect_string()
+    if not drops and request.data is None and (mode := cur.accept_any("AUTO", "MANUAL")):
+        cur.expect_word("UPDATE")
+        request.is_automatic = mode == "AUTO"
     cur.expect_end()
     if not 1 <= request.bucket_count <= MAX_BUCKETS:
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "Number of buckets", "ANALYZE TABLE")
@@ -107,10 +113,33 @@ async def _change_histograms(run: DdlRun, table: Table, request: _Request) -> li
                     messages[column.name] = [("status", f"Histogram statistics created for column '{column.name}'.")]
             except HistogramError as error:
                 messages[name] = [("Error", message) for message in error.args]
-        if histograms != read_histograms(table):
-            delta = CatalogDelta(tables={(table.database, table.name): with_histograms(table, histograms)})
-            await run.commit(delta, lock=[table])
+        await _store_histograms(run, table, histograms)
     return [message for name in sorted(messages) for message in messages[name]]
+
+
+def list_auto_updated(table: Table) -> dict[str, int]:
+    """Return the number of buckets for each column whose histogram has AUTO UPDATE."""
+    histograms = {name: json.loads(text) for name, text in read_histograms(table).items()}
+    return {name: one["number-of-buckets-specified"] for name, one in histograms.items() if one.get("auto-update")}
+
+
+async def update_histograms(run: DdlRun, table: Table) -> None:
+    """Compute the histograms that have AUTO UPDATE again."""
+    if not (bucket_counts := list_auto_updated(table)):
+        return
+    histograms = read_histograms(table)
+    async with run.engine.schema.with_alter_turn(run.ctx, table):
+        for column in table.user_columns:
+            if column.name in bucket_counts:
+                request = _Request(False, [column.name], bucket_counts[column.name], is_automatic=True)
+                histograms[column.name] = await _build_histogram(run, table, column, request)
+        await _store_histograms(run, table, histograms)
+
+
+async def _store_histograms(run: DdlRun, table: Table, histograms: dict[str, str]) -> None:
+    if histograms != read_histograms(table):
+        delta = CatalogDelta(tables={(table.database, table.name): with_histograms(table, histograms)})
+        await run.commit(delta, lock=[table])
 
 
 async def _build_histogram(run: DdlRun, table: Table, column: Column, request: _Request) -> str:
@@ -123,6 +152,8 @@ async def _build_histogram(run: DdlRun, table: Table, column: Column, request: _
         histogram = await compute_histogram(run, table, column, data_type, request.bucket_count)
     else:
         histogram = await asyncio.to_thread(_parse_histogram, request.data, table, column, data_type)
+    if request.is_automatic or run.catalog.engine_version >= MYSQL_84:
+        histogram["auto-update"] = request.is_automatic
     return dump_json(histogram | {"last-updated": f"{dt.datetime.now(dt.UTC):%Y-%m-%d %H:%M:%S.%f}"})
 
 

@@ -23,15 +23,16 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
-from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
-from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.run.row_runner import predict_duckdb_reason, try_run
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 from aurora_mysql.sql.run.trace import Trace
+from aurora_mysql.sql.statements.select.explain.json_tree import format_json_tree
 from aurora_mysql.sql.statements.select.explain.row_tree import describe_tree
 from aurora_mysql.sql.statements.select.explain.traditional import Step, StepLister
 from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree, table_name, was_measured
@@ -69,6 +70,10 @@ class ExplainPlan:
     analyze: bool
     title: str = ""
     mark_write: Callable[[list[Step]], None] | None = None
+    query_type: str = "select"
+    sql: str = ""
+    #: The user variable that receives the document instead of the client.
+    variable: str | None = None
     columns: list[ResultColumn] | None = None
     writes: bool = False
     is_ddl: bool = False
@@ -76,30 +81,41 @@ class ExplainPlan:
     cacheable: bool = False
 
     def __post_init__(self) -> None:
-        if self.form == "TRADITIONAL":
+        if self.variable is not None:
+            self.columns = None
+        elif self.form == "TRADITIONAL":
             self.columns = [from_type(name, kind) for name, kind in _COLUMNS]
         else:
             self.columns = [from_type("EXPLAIN", ColumnType("longtext", charset="utf8mb4"))]
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        assert tx is not None and self.columns is not None
+        assert tx is not None
         try:
-            reason = None if self.query is None else await predict_duckdb_reason(self.query[0].program, ctx, tx)
-            if self.query is not None and reason is None and not (self.analyze and self.form == "TREE"):
-                await _sample(self.query[0], self.query[2], ctx, tx, params)
-                reason = DuckDbReason.MANY_ROWS if self.query[2].prefers_duckdb else None
-            if self.form == "TREE":
-                tree = await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
-                return ResultSet(self.columns, [("\n".join(part for part in (self.title, tree) if part) + "\n",)])
-            lines = [await self._row(step, tx) for step in self._list_steps(reason)]
-            if self.form == "TRADITIONAL":
-                return ResultSet(self.columns, lines)
-            plan = (
-                "" if self.query is None or reason is None else await self._duckdb_plan(self.query[0], ctx, tx, params)
-            )
-            return ResultSet(self.columns, [(json_document(lines, plan, self._names()),)])
+            rows = await self._explain(ctx, tx, params)
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error
+        if self.variable is not None:
+            ctx.user_variables[self.variable] = rows[0][0]
+            return Ok()
+        assert self.columns is not None
+        return ResultSet(self.columns, rows)
+
+    async def _explain(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Row]:
+        is_json_tree = self.form == "JSON" and ctx.get_variable("explain_json_format_version") == 2
+        is_tree = is_json_tree or self.form == "TREE"
+        reason = None if self.query is None else await predict_duckdb_reason(self.query[0].program, ctx, tx)
+        if self.query is not None and reason is None and not (self.analyze and is_tree):
+            await _sample(self.query[0], self.query[2], ctx, tx, params)
+            reason = DuckDbReason.MANY_ROWS if self.query[2].prefers_duckdb else None
+        if is_tree:
+            tree = [self.title] if self.title else []
+            tree += await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
+            return [(format_json_tree(tree, self.sql, self.query_type) if is_json_tree else "\n".join(tree) + "\n",)]
+        lines = [await self._row(step, tx) for step in self._list_steps(reason)]
+        if self.form == "TRADITIONAL":
+            return lines
+        plan = "" if self.query is None or reason is None else await self._duckdb_plan(self.query[0], ctx, tx, params)
+        return [(json_document(lines, plan, self._names()),)]
 
     def _list_steps(self, reason: DuckDbReason | None) -> list[Step]:
         steps = []
@@ -114,17 +130,17 @@ class ExplainPlan:
 
     async def _describe_tree(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], *, uses_duckdb: bool
-    ) -> str:
+    ) -> list[str]:
         if self.query is None:
-            return ""
+            return []
         (select, bound, trace), began_s = self.query, perf_counter()
         if not uses_duckdb and not self.analyze:
             return describe_tree(bound, trace, params)
         if not uses_duckdb and (found := await try_run(select.program, ctx, tx, params, observe=trace.observe)):
             actual = f"  (actual time={(perf_counter() - began_s) * 1000:.3f} rows={len(found.rows)} loops=1)"
             trace.finish()
-            first, separator, rest = describe_tree(bound, trace, params).partition("\n")
-            return f"{first}{actual} (rows read={trace.rows_read}){separator}{rest}"
+            first, *rest = describe_tree(bound, trace, params)
+            return [f"{first}{actual} (rows read={trace.rows_read})", *rest]
         context = TreeContext(self._names(), [column.name for column in select.columns])
         return plan_tree(await self._duckdb_plan(select, ctx, tx, params), context)
 
@@ -195,7 +211,7 @@ async def _sample(
 
 def plan_explain(
     ast: exp.Expression, plan_ctx: PlanContext, *, form: str = "TRADITIONAL", analyze: bool = False
-) -> Plan:
+) -> ExplainPlan:
     """Plan EXPLAIN for the query `ast`.
 
     `form` is TRADITIONAL, TREE or JSON. EXPLAIN ANALYZE runs the query and defaults to TREE.
@@ -262,7 +278,7 @@ def _with_table_names(plan: JsonValue, names: Mapping[str, str]) -> JsonValue:
     return plan
 
 
-def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanContext, *, form: str) -> Plan:
+def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanContext, *, form: str) -> ExplainPlan:
     """Plan EXPLAIN for an INSERT, REPLACE, UPDATE or DELETE that has already been planned, and thus validated.
 
     Raises:
@@ -290,7 +306,7 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
 
     title = f"-> {statement_type.capitalize()}{' into' if is_insert else ''} {name}"
     query = None if read is None else _compile(read, plan_ctx)
-    return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write)
+    return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write, statement_type.lower())
 
 
 def _compile(

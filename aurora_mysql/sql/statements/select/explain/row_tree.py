@@ -24,8 +24,8 @@ _READS = {
 }
 
 
-def describe_tree(query: tree.Query, trace: Trace, params: Sequence[Value]) -> str:
-    return "\n".join(_TreeWriter(trace, params).describe(query))
+def describe_tree(query: tree.Query, trace: Trace, params: Sequence[Value]) -> list[str]:
+    return _TreeWriter(trace, params).describe(query)
 
 
 def _nest(title: str, lines: Iterable[str]) -> list[str]:

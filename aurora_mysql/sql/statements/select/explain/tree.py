@@ -50,11 +50,11 @@ class TreeContext:
     result: Sequence[str] = ()
 
 
-def plan_tree(plan: str, context: TreeContext) -> str:
-    """Render the output of DuckDB's EXPLAIN (FORMAT JSON) or EXPLAIN (ANALYZE, FORMAT JSON) as a tree."""
+def plan_tree(plan: str, context: TreeContext) -> list[str]:
+    """Render the output of DuckDB's EXPLAIN (FORMAT JSON) or EXPLAIN (ANALYZE, FORMAT JSON) as the lines of a tree."""
     document = json.loads(plan)
     roots = document["operator"] if isinstance(document, dict) else document
-    return "\n".join(line for root in roots for line in _lines(_operator(root, context), 0))
+    return [line for root in roots for line in _lines(_operator(root, context), 0)]
 
 
 def table_name(physical: str, tables: Mapping[str, str]) -> str:

@@ -68,3 +68,11 @@ MYSQL = parse_empty_tables(
     slow_log start_time@ user_host query_time lock_time rows_sent# rows_examined# db last_insert_id# insert_id# server_id# sql_text thread_id#
     """  # noqa: E501
 )
+
+#: These list the metrics that MySQL 8.4 exports to OpenTelemetry.
+PERFORMANCE_SCHEMA_OF_84 = parse_empty_tables(
+    """
+    setup_meters NAME FREQUENCY# ENABLED DESCRIPTION
+    setup_metrics NAME METER METRIC_TYPE NUM_TYPE UNIT DESCRIPTION
+    """
+)

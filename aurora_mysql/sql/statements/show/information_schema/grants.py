@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level
+from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import (
     ALL,
@@ -51,14 +52,15 @@ def privilege_flags(grant: Grant | None, columns: list[str]) -> list[str]:
     return values
 
 
-def _privilege_names(grant: Grant) -> list[str]:
+def _privilege_names(grant: Grant, version: EngineVersion) -> list[str]:
     """Return a grant's individual privileges in MySQL's order, or USAGE if it has none."""
     order = {name: number for number, name in enumerate(STATIC_PRIVILEGES)}
-    return sorted(privileges_of(grant), key=lambda name: (order.get(name, len(order)), name)) or ["USAGE"]
+    names = privileges_of(grant, version)
+    return sorted(names, key=lambda name: (order.get(name, len(order)), name)) or ["USAGE"]
 
 
-def _is_grantable(grant: Grant, name: str) -> bool:
-    return name in grantable_privileges(grant) if name in DYNAMIC_PRIVILEGES else grant.grant_option
+def _is_grantable(grant: Grant, name: str, version: EngineVersion) -> bool:
+    return name in grantable_privileges(grant, version) if name in DYNAMIC_PRIVILEGES else grant.grant_option
 
 
 def _grantee(grant: Grant) -> str:
@@ -88,13 +90,14 @@ def _privilege_table(*scope: str) -> SystemTable:
     """Define the table of the grants that name nothing, a database, or also a table. `scope` has those columns."""
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        version = services.engine_version
         result: list[Row] = []
         for grant in _visible_grants(ctx, services):
             where = list(filter(None, (grant.database, grant.table)))
             has_only_columns = grant.table and grant.columns and not grant.privileges
             if len(where) == len(scope) and parse_routine_level(grant.table) is None and not has_only_columns:
-                for name in _privilege_names(grant):
-                    result.append((_grantee(grant), "def", *where, name, _yes_no(_is_grantable(grant, name))))
+                for name in _privilege_names(grant, version):
+                    result.append((_grantee(grant), "def", *where, name, _yes_no(_is_grantable(grant, name, version))))
         return result
 
     columns = columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", *scope, "PRIVILEGE_TYPE", "IS_GRANTABLE")
@@ -168,7 +171,7 @@ def _role_grant_row(grant: Grant, *objects: str, names: Iterable[str]) -> Row:
 
 def _role_table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
-        _role_grant_row(g, g.table, names=_privilege_names(g))
+        _role_grant_row(g, g.table, names=_privilege_names(g, services.engine_version))
         for g in _role_grants(ctx, services)
         if g.privileges and parse_routine_level(g.table) is None
     ]
@@ -191,7 +194,7 @@ def _by_column(grant: Grant) -> list[tuple[str, list[str]]]:
 
 def _role_routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
-        _role_grant_row(g, routine[1], names=_privilege_names(g))
+        _role_grant_row(g, routine[1], names=_privilege_names(g, services.engine_version))
         for g in _role_grants(ctx, services)
         if (routine := parse_routine_level(g.table)) is not None
     ]
@@ -256,8 +259,10 @@ def _format_privilege_set(names: list[str] | frozenset[str], option: bool = Fals
 
 
 def _table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    version = services.engine_version
     return [
-        (g.host, g.database, g.user, g.table, "", None, _format_privilege_set(privileges_of(g), g.grant_option),
+        (g.host, g.database, g.user, g.table, "", None,
+         _format_privilege_set(privileges_of(g, version), g.grant_option),
          _format_privilege_set(frozenset(name for name, _ in g.columns)))
         for g in services.engine.catalog.grants.values()
         if g.table and parse_routine_level(g.table) is None
@@ -273,6 +278,7 @@ def _column_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]
 
 
 def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    version = services.engine_version
     return [
         (
             g.host,
@@ -281,7 +287,7 @@ def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row
             routine[1],
             routine[0],
             "",
-            _format_privilege_set(privileges_of(g), g.grant_option),
+            _format_privilege_set(privileges_of(g, version), g.grant_option),
             None,
         )
         for g in services.engine.catalog.grants.values()
@@ -290,11 +296,12 @@ def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row
 
 
 def _global_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    version = services.engine_version
     return [
-        (g.user, g.host, name, "Y" if _is_grantable(g, name) else "N")
+        (g.user, g.host, name, "Y" if _is_grantable(g, name, version) else "N")
         for g in services.engine.catalog.grants.values()
         if not g.database
-        for name in _privilege_names(g)
+        for name in _privilege_names(g, version)
         if name in DYNAMIC_PRIVILEGES
     ]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
+from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import can_see_sessions
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
@@ -62,6 +63,12 @@ def _plugins(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     ]
 
 
+def _read_processlist(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    if services.engine_version >= MYSQL_84:
+        services.count_deprecated_use("i_s_processlist")
+    return process_rows(ctx, services)
+
+
 RELATIONS: dict[str, SystemTable] = {
     "engines": SystemTable(
         columns_of("ENGINE", "SUPPORT", ("COMMENT", text(80)), "TRANSACTIONS", "XA", "SAVEPOINTS"), engine_rows
@@ -81,7 +88,7 @@ RELATIONS: dict[str, SystemTable] = {
     "processlist": SystemTable(
         columns_of(("ID", bigint()), "USER", ("HOST", text(261)), "DB", "COMMAND", ("TIME", integer()), "STATE",
                    ("INFO", longtext())),
-        process_rows,
+        _read_processlist,
     ),
     "plugins": SystemTable(
         columns_of("PLUGIN_NAME", "PLUGIN_VERSION", "PLUGIN_STATUS", "PLUGIN_TYPE", "PLUGIN_TYPE_VERSION",

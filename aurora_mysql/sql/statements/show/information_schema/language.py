@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from functools import cache
 
+from aurora_mysql.catalog.engine_versions import MYSQL_84, EngineVersion
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.inverted_indexes import STOP_WORDS
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import SystemTable
-from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES, Effect, Variable
+from aurora_mysql.sql.context.variables.variable_definitions import Effect, Variable, list_variables
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.registry import UNLIMITED, Function
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
-from aurora_mysql.sql.parse.tokens.keywords import RESERVED, RESERVED_BY_MYSQL
+from aurora_mysql.sql.parse.tokens.keywords import KEYWORDS_ADDED_IN_84, RESERVED, RESERVED_BY_84, RESERVED_BY_MYSQL
 from aurora_mysql.sql.statements.show.system_table_builders import columns_of, integer, longtext, text
 
 _ID = ColumnType("int", unsigned=True)
@@ -41,11 +42,14 @@ def _describe_variable(name: str, variable: Variable) -> str:
 
 
 @cache
-def _help_topics() -> list[Row]:
+def _help_topics(version: EngineVersion) -> list[Row]:
     """Return the topics. Applications use their ids as a list of the numbers from 0 to at least 700."""
     functions = {name.upper(): function for name, function in sorted(FUNCTIONS.items()) if not name.startswith("_")}
     topics = [(name, 0, _describe_function(name, function)) for name, function in functions.items()]
-    topics += [(f"@@{name}", 1, _describe_variable(name, variable)) for name, variable in sorted(VARIABLES.items())]
+    topics += [
+        (f"@@{name}", 1, _describe_variable(name, variable))
+        for name, variable in sorted(list_variables(version).items())
+    ]
     topics += [
         (word, 2, f"{word} is a reserved word. Put it in backticks to use it as a name.")
         for word in sorted(RESERVED - functions.keys())
@@ -53,10 +57,16 @@ def _help_topics() -> list[Row]:
     return [(number, *topic, "", "") for number, topic in enumerate(topics)]
 
 
+def _list_keywords(version: EngineVersion) -> list[Row]:
+    words = KEYWORDS | KEYWORDS_ADDED_IN_84 if version >= MYSQL_84 else KEYWORDS
+    reserved = RESERVED | RESERVED_BY_MYSQL | RESERVED_BY_84
+    return [(word, int(word in reserved)) for word in sorted(words)]
+
+
 RELATIONS: dict[str, SystemTable] = {
     "keywords": SystemTable(
         columns_of(("WORD", text(128)), ("RESERVED", integer())),
-        lambda ctx, services: [(word, int(word in RESERVED or word in RESERVED_BY_MYSQL)) for word in sorted(KEYWORDS)],
+        lambda ctx, services: _list_keywords(services.engine_version),
     ),
     "innodb_ft_default_stopword": SystemTable(
         columns_of(("value", text(18))), lambda ctx, services: [(word,) for word in sorted(STOP_WORDS)]
@@ -66,17 +76,18 @@ MYSQL: dict[str, SystemTable] = {
     "help_topic": SystemTable(
         columns_of(("help_topic_id", _ID), "name", ("help_category_id", _ID), ("description", longtext()),
                    ("example", longtext()), ("url", longtext())),
-        lambda ctx, services: list(_help_topics()),
+        lambda ctx, services: list(_help_topics(services.engine_version)),
     ),
     "help_category": SystemTable(
         columns_of(("help_category_id", _ID), "name", ("parent_category_id", _ID), ("url", longtext())),
         lambda ctx, services: [(number, name, None, "") for number, name in enumerate(_CATEGORIES)],
     ),
     "help_keyword": SystemTable(
-        columns_of(("help_keyword_id", _ID), "name"), lambda ctx, services: [topic[:2] for topic in _help_topics()]
+        columns_of(("help_keyword_id", _ID), "name"),
+        lambda ctx, services: [topic[:2] for topic in _help_topics(services.engine_version)]
     ),
     "help_relation": SystemTable(
         columns_of(("help_topic_id", _ID), ("help_keyword_id", _ID)),
-        lambda ctx, services: [(topic[0], topic[0]) for topic in _help_topics()],
+        lambda ctx, services: [(topic[0], topic[0]) for topic in _help_topics(services.engine_version)],
     ),
 }  # fmt: skip

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80, MYSQL_84
 from aurora_mysql.sql.context.services import SystemTable, SystemTables
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.statements.show.information_schema import (
@@ -81,9 +82,9 @@ _BY_DATABASE: dict[str, dict[str, SystemTable]] = {
     "mysql": system.MYSQL | aurora.MYSQL,
     "sys": system.SYS,
 }
-SYSTEM_TABLES = SystemTables(
-    _BY_DATABASE,
-    catalog_tables={
-        name: _BY_DATABASE["information_schema"][name] for name in objects.RELATIONS | constraints.RELATIONS
-    },
-)
+_CHANGED_IN_84 = {"performance_schema": _BY_DATABASE["performance_schema"] | empty.PERFORMANCE_SCHEMA_OF_84}
+_CATALOG_TABLES = {name: _BY_DATABASE["information_schema"][name] for name in objects.RELATIONS | constraints.RELATIONS}
+SYSTEM_TABLES = {
+    MYSQL_80: SystemTables(_BY_DATABASE, _CATALOG_TABLES),
+    MYSQL_84: SystemTables(_BY_DATABASE | _CHANGED_IN_84, _CATALOG_TABLES),
+}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 
+from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows
@@ -26,6 +27,13 @@ _UNUSED = dict.fromkeys(
      "Threads_created", "Threads_cached", "Handler_read_rnd", "Select_range_check"),
     0,
 )  # fmt: skip
+_INITIAL_OF_84 = {
+    "Deprecated_use_fk_on_non_standard_key_count": 0,
+    "Deprecated_use_fk_on_non_standard_key_last_timestamp": 0,
+    "Deprecated_use_i_s_processlist_count": 0,
+    "Deprecated_use_i_s_processlist_last_timestamp": 0,
+    "Telemetry_metrics_supported": "OFF",
+}
 _PAGE_BYTES: int = VARIABLES["innodb_page_size"].default
 
 
@@ -94,6 +102,7 @@ def status_rows(scope: str) -> Rows:
         services.statements.flush()
         values: dict[str, object] = {
             **_INITIAL,
+            **(_INITIAL_OF_84 if services.engine_version >= MYSQL_84 else {}),
             **_UNUSED,
             **_work_status(services),
             **_engine_status(services.engine),

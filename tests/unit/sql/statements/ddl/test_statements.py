@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.schema_session import SchemaSession
@@ -200,7 +201,7 @@ def test_show_statements_describe_tables() -> None:
             await s.run(sql)
         await s.run("CREATE TABLE empty_default (b BLOB DEFAULT (x''))")
         assert "DEFAULT (X'')" in (await s.run("SHOW CREATE TABLE empty_default"))[0][1]
-        for relations in SYSTEM_TABLES.by_database.values():
+        for relations in SYSTEM_TABLES[MYSQL_80].by_database.values():
             for name, relation in relations.items():
                 for row in relation.rows(s.ctx, s.services):
                     assert len(row) == len(relation.columns), name

@@ -102,7 +102,7 @@ def test_explain_reports_access_paths(tmp_path: Path) -> None:
 def test_expressions_are_printed_in_client_syntax(expression: str, columns: list[str], text: str) -> None:
     below = {"name": "SEQ_SCAN", "extra_info": {"Table": "vol.main.t1", "Projections": columns}}
     plan = [{"name": "FILTER", "extra_info": {"Expression": expression}, "children": [below]}]
-    assert plan_tree(json.dumps(plan), TreeContext({"t1": "c"})) == f"-> Filter: {text}\n    -> Table scan on c"
+    assert plan_tree(json.dumps(plan), TreeContext({"t1": "c"})) == [f"-> Filter: {text}", "    -> Table scan on c"]
 
 
 def test_unloaded_table_shows_the_index_that_it_will_use(tmp_path, monkeypatch):
