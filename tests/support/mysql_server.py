@@ -81,6 +81,10 @@ class MySql84Server(MySqlServer):
     series = "8.4"
 
 
+#: The oracle of each engine version.
+SERVERS = {kind.series: kind for kind in (MySqlServer, MySql84Server)}
+
+
 class TunedMySqlServer(MySqlServer):
     """Run MySQL without the log threads and the spinning that waste a small machine's CPU time."""
 
