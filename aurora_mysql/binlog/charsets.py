@@ -9,7 +9,7 @@ COLLATIONS_BY_ID = {collation.id: collation for collation in COLLATIONS.values()
 #: MariaDB adds this to a collation's id for its NO PAD variant.
 _MARIADB_NO_PAD_OFFSET = 1024
 #: MariaDB's own Unicode collations have a block of ids for each of these character sets.
-_MARIADB_CHARSETS = ("utf8mb3", "utf8mb4", "ucs2", "utf16")
+_MARIADB_CHARSETS = ("utf8mb3", "utf8mb4", "ucs2", "utf16", "utf32")
 #: The first id and the size of each block, for the language collations and for UCA 14.
 _MARIADB_BLOCKS = ((576, 32), (2048, 256))
 

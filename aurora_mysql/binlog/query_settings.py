@@ -26,6 +26,7 @@ _MARIADB_MODE_BITS = _COMMON_MODE_BITS | {"ORACLE": 9, "EMPTY_STRING_IS_NULL": 3
 
 _SQL_MODE, _TIME_ZONE, _CATALOG, _INVOKER, _UPDATED_DATABASES = 1, 5, 6, 11, 12
 _MARIADB_MICROSECONDS, _MARIADB_ALTER_PHASE = 128, 130
+_MARIADB_DEFAULT_COLLATIONS = 131
 #: The field and the size in bytes of each variable that is one integer, by its code.
 _INTEGERS = {
     0: ("flags2", 4),
@@ -56,6 +57,8 @@ class QuerySettings:
     collation_ids: tuple[int, int, int] | None = None
     database_collation_id: int | None = None
     utf8mb4_collation_id: int | None = None
+    #: MariaDB 11's character_set_collations, as the id of the default collation of each character set that has one.
+    default_collation_ids: tuple[int, ...] = ()
     #: The increment and the offset.
     auto_increment: tuple[int, int] | None = None
     time_zone: str | None = None
@@ -104,6 +107,9 @@ def _read_variable(cursor: Cursor, is_mariadb: bool) -> dict[str, Any] | None:
         phase = cursor.read_int(1)
         cursor.read(8 if phase & (_COMMIT_ALTER | _ROLLBACK_ALTER) else 0)
         return {"is_uncommitted_alter": bool(phase & (_START_ALTER | _ROLLBACK_ALTER))}
+    if code == _MARIADB_DEFAULT_COLLATIONS:
+        pairs = [(cursor.read_int(2), cursor.read_int(2)) for _ in range(cursor.read_int(1))]
+        return {"default_collation_ids": tuple(collation_id for _, collation_id in pairs)}
     if code == _UPDATED_DATABASES:
         count = cursor.read_int(1)
         for _ in range(count if count <= _MAX_UPDATED_DATABASES else 0):

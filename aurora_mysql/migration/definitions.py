@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
+from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.migration.client import Client, StatementError, quote_name
 from aurora_mysql.migration.definition_text import (
     FOREIGN_KEY_LINE,
@@ -37,7 +38,8 @@ def compare_definitions(
     differences = [
         f"database {name} differs: the source has {collation}, the cluster has {ours.databases[name]}"
         for name, collation in theirs.databases.items()
-        if ours.databases.get(name, collation).replace("utf8_", "utf8mb3_") != collation.replace("utf8_", "utf8mb3_")
+        if name in ours.databases
+        and ours.databases[name] != (find_nearest(collation) or collation.replace("utf8_", "utf8mb3_"))
     ]
     for label, item, other in _list_pairs(theirs, ours):
         if isinstance(item, Table) and isinstance(other, Table):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
+from aurora_mysql.catalog.collations.mariadb import describe_replacement
 from aurora_mysql.migration.client import Client, StatementError, quote_name
 from aurora_mysql.migration.definitions import normalize_tables
 from aurora_mysql.migration.inventory import Inventory, Program, SchemaObject, Table, read_programs, read_tables
@@ -33,7 +35,7 @@ def create_tables(cluster: Client, inventory: Inventory, state: State) -> list[F
         cluster.run(f"DROP DATABASE IF EXISTS {quote_name(name)}")
     state.databases, state.table_digests = list(inventory.databases), digests
     state.save(cluster)
-    findings = []
+    findings = _report_replaced_collations(inventory)
     for name, collation in inventory.databases.items():
         try:
             cluster.run(f"CREATE DATABASE IF NOT EXISTS {quote_name(name)}")
@@ -44,6 +46,14 @@ def create_tables(cluster: Client, inventory: Inventory, state: State) -> list[F
         if table.sql_name not in kept and (reason := _try_create_table(cluster, table)):
             findings.append(_report_refusal(table, reason))
     return findings
+
+
+def _report_replaced_collations(inventory: Inventory) -> list[Finding]:
+    names = set(inventory.databases.values())
+    for table in inventory.tables:
+        names.update(re.findall(r" COLLATE[ =](\w+)", table.definition))
+    advice = "Check that your queries don't depend on that. The copy fails if two values of a unique key become equal."
+    return [Finding(message, advice, False) for name in sorted(names) if (message := describe_replacement(name))]
 
 
 def _can_keep(cluster: Client, theirs: Table, ours: Table) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from aurora_mysql.catalog.collations.latin1 import LATIN1
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_CHARSETS, LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.legacy.table_codec import CODEC_PREFIX
+from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.catalog.collations.unicode.names import list_collations
 from aurora_mysql.errors import ER, mysql_error
 
@@ -114,7 +115,7 @@ def get_charset(name: str) -> Charset:
 
 
 def get_collation(name: str) -> Collation:
-    """Return the collation `name` (``utf8_*`` means utf8mb3_*).
+    """Return the collation `name` (``utf8_*`` means utf8mb3_*), or the nearest one for MariaDB's uca1400.
 
     Raises:
         MySQLError: 1273 if it is unknown.
@@ -122,7 +123,7 @@ def get_collation(name: str) -> Collation:
     lower = name.lower()
     if lower.startswith("utf8_"):
         lower = "utf8mb3_" + lower[5:]
-    collation = COLLATIONS.get(lower)
+    collation = COLLATIONS.get(lower) or COLLATIONS.get(find_nearest(lower) or "")
     if collation is None:
         raise mysql_error(ER.UNKNOWN_COLLATION, name)
     return collation

@@ -13,6 +13,7 @@ from aurora_mysql.binlog.query_settings import (
     QuerySettings,
 )
 from aurora_mysql.catalog.collations.charsets import CHARSETS, Collation, get_collation
+from aurora_mysql.catalog.collations.mariadb import NEAREST_BY_ID
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.filters import rewrite_database
@@ -26,7 +27,7 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.temporal import zone
 
-#: This is the default for utf8mb4 on the servers that don't log theirs: MariaDB, and MySQL before 8.0.
+#: This is the default for utf8mb4 on the servers that don't log theirs: MariaDB before 11.2, and MySQL before 8.0.
 _UTF8MB4_GENERAL_CI = 45
 #: Replaces the text between two offsets.
 _Edit = tuple[int, int, str]
@@ -59,7 +60,9 @@ def build_variables(event: Query) -> dict[str, Value]:
 
 
 def _find_collation(collation_id: int) -> Collation:
-    """Return a collation. For one that only MariaDB has, return the default of its character set."""
+    """Return a collation. For one that only MariaDB has, return the nearest, or its character set's default."""
+    if collation_id in NEAREST_BY_ID:
+        return get_collation(NEAREST_BY_ID[collation_id])
     if (charset := find_charset(collation_id)) is None:
         raise mysql_error(ER.UNKNOWN_COLLATION, collation_id)
     return COLLATIONS_BY_ID.get(collation_id) or get_collation(CHARSETS[charset].default_collation)
@@ -92,9 +95,11 @@ def _adapt_sql(sql: str, tokens: Sequence[Token], settings: QuerySettings) -> st
     if words[:2] == ["CREATE", "TABLE"] and words[-2:] == ["START", "TRANSACTION"]:
         edits.append((tokens[-2].start, len(sql), ""))  # MySQL appends this for CREATE TABLE ... SELECT.
     if {"TABLE", "DATABASE", "SCHEMA"}.intersection(words[:2]):
-        collation = _find_collation(settings.utf8mb4_collation_id or _UTF8MB4_GENERAL_CI).name
-        if collation != CHARSETS["utf8mb4"].default_collation:
-            edits += [(at, at, f" COLLATE {collation} ") for at in _find_implicit_collations(tokens)]
+        ids = (settings.utf8mb4_collation_id or _UTF8MB4_GENERAL_CI, *settings.default_collation_ids)
+        defaults = {collation.charset: collation.name for collation in map(_find_collation, ids)}
+        for charset, collation in defaults.items():
+            if collation != CHARSETS[charset].default_collation:
+                edits += [(at, at, f" COLLATE {collation} ") for at in _find_implicit_collations(tokens, charset)]
     if settings.invoker is not None:
         edits += _name_invoker(tokens, words, quote_account(*settings.invoker))
     for start, end, text in sorted(edits, reverse=True):
@@ -112,8 +117,9 @@ def _name_invoker(tokens: Sequence[Token], words: list[str], account: str) -> It
             yield tokens[at].start, tokens[last].end, account
 
 
-def _find_implicit_collations(tokens: Sequence[Token]) -> Iterator[int]:
-    """Yield the end of each CHARACTER SET utf8mb4 whose column or list of options names no collation."""
+def _find_implicit_collations(tokens: Sequence[Token], charset: str) -> Iterator[int]:
+    """Yield the end of each CHARACTER SET `charset` whose column or list of options names no collation."""
+    names = (charset, "utf8") if charset == "utf8mb3" else (charset,)
     clauses: list[list[Token]] = []
     nested: list[list[Token]] = [[]]
     for token in tokens:
@@ -126,5 +132,5 @@ def _find_implicit_collations(tokens: Sequence[Token]) -> Iterator[int]:
     for clause in clauses + nested:
         if not any(token.upper in ("COLLATE", "BINARY") for token in clause):
             for previous, token in pairwise(clause):
-                if previous.upper in ("SET", "CHARSET") and str(token.value).lower() == "utf8mb4":
+                if previous.upper in ("SET", "CHARSET") and str(token.value).lower() in names:
                     yield token.end

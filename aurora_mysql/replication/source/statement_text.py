@@ -16,6 +16,7 @@ from aurora_mysql.replication.source.layout import Annotation
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account
+from aurora_mysql.sql.parse.portability.collations import replace_collations
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
@@ -55,6 +56,7 @@ def describe_schema_change(
     mode = ctx.settings.sql_mode
     if not _defines_program(delta):
         mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # `split_in_mode` has escaped the backslashes
+    text = replace_collations(text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
     tokens = tokenize(text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
     words = [token.upper for token in tokens if token.kind == "word"]
     if not words or words[0] not in _LOGGED_VERBS or delta.globals:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from aurora_mysql.catalog.collations.charsets import get_charset
+from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES, GEOMETRY_TYPES
 from aurora_mysql.errors import ER, mysql_error
@@ -66,6 +67,8 @@ def parse_type(cur: TokenCursor, default_collation: str | None = None) -> Column
     collation = parse_charset_name(cur) if cur.accept_word("COLLATE") else None
     if not is_text:
         return spec.type
+    if collation is not None:
+        collation = find_nearest(collation) or collation
     if default_collation not in (None, "binary") and not (charset or collation):
         charset, collation = str(default_collation).partition("_")[0], None if is_binary else default_collation
     resolved = get_charset(charset or "utf8mb4")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.portability import deprecations, extensions
+from aurora_mysql.sql.parse.portability.collations import describe_replacements
 from aurora_mysql.sql.parse.portability.window import FormWarning, TokenWindow
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, names_program
 
@@ -15,15 +17,21 @@ _NOTABLE = frozenset((*deprecations.RULES, *extensions.RULES, "(", ")", "SELECT"
 
 
 def find_form_warnings(statement: Statement) -> tuple[FormWarning, ...]:
-    """Return the warnings that the text of a client's statement calls for. Stored programs are not examined."""
+    """Return the warnings that the text of a client's statement calls for.
+
+    Of a stored program, only the collations are examined.
+    """
     tokens, is_ddl = statement.tokens, statement.type in ("CREATE", "ALTER")
-    if statement.type not in _SCANNED_TYPES or (is_ddl and names_program(tokens)):
+    if statement.type not in _SCANNED_TYPES:
         return ()
     if len(tokens) > 2 * _MAX_END_TOKENS:
         tokens = tokens[:_MAX_END_TOKENS] + tokens[-_MAX_END_TOKENS:]
+    replacements = describe_replacements(statement.text, statement.tokens if is_ddl else tokens)
+    warnings: list[FormWarning] = [(ER.UNKNOWN_COLLATION, message) for message in replacements]
+    if is_ddl and names_program(tokens):
+        return tuple(warnings[:_MAX_WARNINGS])
     words = [token[:_MAX_WORD_CHARS].upper() for token in tokens]
     window = TokenWindow(words, statement.type, is_ddl and "TABLE" in words[1:3], [])
-    warnings: list[FormWarning] = []
     for index in [index for index, word in enumerate(words) if word in _NOTABLE]:
         word, window.index = words[index], index
         _track_clause(window, word)

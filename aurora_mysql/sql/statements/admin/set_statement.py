@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
+from aurora_mysql.catalog.collations.mariadb import describe_replacement
 from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, mysql_error
@@ -143,6 +144,9 @@ class SetPlan:
 
     def _assign(self, ctx: SessionContext, setting: _Assignment, value: Value) -> None:
         variables = self._services.variables
+        sets_collation = setting.kind != "user" and setting.name.startswith("collation_")
+        if sets_collation and (message := describe_replacement(str(value))):
+            ctx.warn("Warning", ER.UNKNOWN_COLLATION, message)
         if setting.kind == "user":
             if len(setting.name) > _MAX_NAME_CHARS or setting.name.endswith(" "):
                 ctx.warn("Warning", *extension(ER.ILLEGAL_USER_VAR, "This name of a user variable"))

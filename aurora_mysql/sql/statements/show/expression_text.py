@@ -8,6 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
 from aurora_mysql.sql.parse.ddl.printer import backtick
@@ -448,7 +449,7 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Neg: lambda p, n: f"-({p.expr(n.this)})",
     exp.BitwiseNot: lambda p, n: f"~({p.expr(n.this)})",
     exp.Cast: _cast,
-    exp.Collate: lambda p, n: f"({p.expr(n.this)} collate {n.expression.name})",
+    exp.Collate: lambda p, n: f"({p.expr(n.this)} collate {find_nearest(n.expression.name) or n.expression.name})",
     exp.Case: _case,
     exp.If: _if,
     exp.Interval: _interval,
