@@ -11,7 +11,7 @@ import pytest
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
-from aurora_mysql.manager.services.blue_green import records, statements, switchover
+from aurora_mysql.manager.services.blue_green import checks, records, statements, switchover
 from aurora_mysql.manager.services.blue_green.checks import describe_unlogged
 from aurora_mysql.manager.services.blue_green.switchover import Switchover
 from aurora_mysql.manager.services.rds import hooks
@@ -230,3 +230,15 @@ def test_only_later_unlogged_changes_count():
 def test_long_names_stay_valid_and_distinct_with_a_suffix():
     names = {add_suffix(f"{'a' * 45}-{'b' * 12}{number}", "-green-abcdef", 60) for number in (1, 2)}
     assert len(names) == 2 and all(check_identifier(name, "name", 60) for name in names)
+
+
+def test_a_switchover_never_downgrades_the_engine_version(api):
+    _, green = deploy(api)
+
+    def upgrade_and_check(name):
+        api.call("rds:ModifyDBCluster", DBClusterIdentifier=name, EngineVersion="8.4", AllowMajorVersionUpgrade=True)
+        [deployment] = records.get_deployments(api.manager.document).values()
+        return api.run(checks.find_defect(deployment, *records.find_clusters(api.manager, deployment)))
+
+    assert "Upgrade green too" in upgrade_and_check("shop")
+    assert upgrade_and_check(green) == ""

@@ -195,6 +195,8 @@ class _Comparer:
         for name in sorted(set(list_different(blue.running, green.running)) - {_SCHEDULER, *green.assigned}):
             wanted = blue.running.get(name)
             current = green.running.get(name)
+            if wanted is None:
+                continue  # blue's engine version lacks the variable
             if merged[name] != lasting[name]:
                 continue  # the switchover compares again once green has the new value
             outcome = _judge(name, wanted, current, self._changed)

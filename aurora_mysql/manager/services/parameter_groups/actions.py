@@ -20,6 +20,7 @@ from aurora_mysql.manager.services.parameter_groups.definitions import (
     check_name,
     describe_default,
     get_variable_name,
+    is_in_family,
     parse_value,
 )
 from aurora_mysql.manager.services.parameter_groups.delivery import derive_settings
@@ -95,11 +96,12 @@ async def describe_parameters(kind: GroupKind, call: Call) -> Params:
     source = call.params.get("Source", "").lower()
     if source and source not in _SOURCES:
         raise InvalidParameter(f"Source must be one of {', '.join(_SOURCES)}.")
-    changed = kind.find(call.manager.document, _get_name(kind, call))["parameters"]
+    record = kind.find(call.manager.document, _get_name(kind, call))
+    family = record.get("family", MYSQL_FAMILY)
     parameters = []
-    for name in _filter_names(kind, call.params):
-        parameter = describe_default(name)
-        if entry := changed.get(name):
+    for name in _filter_names(kind, family, call.params):
+        parameter = describe_default(name, family)
+        if entry := record["parameters"].get(name):
             parameter |= {"ParameterValue": entry["text"], "Source": "user", "ApplyMethod": entry["method"]}
         if source in ("", parameter["Source"]):
             parameters.append(parameter)
@@ -108,7 +110,7 @@ async def describe_parameters(kind: GroupKind, call: Call) -> Params:
 
 async def describe_engine_defaults(kind: GroupKind, call: Call) -> Params:
     family = _check_family(call.params)
-    parameters = [describe_default(name) for name in _filter_names(kind, call.params)]
+    parameters = [describe_default(name, family) for name in _filter_names(kind, family, call.params)]
     page = paginate(call.params, "Parameters", parameters, by_members("ParameterName"))
     return {"EngineDefaults": {"DBParameterGroupFamily": family, **page}}
 
@@ -126,6 +128,10 @@ async def modify_group(kind: GroupKind, call: Call) -> Params:
                 raise InvalidParameter(f"The parameter {variable} needs a ParameterValue.")
             if not _has_parameter(kind, variable):
                 raise InvalidParameter(f"Only a DB cluster parameter group can set {variable}.")
+            if not is_in_family(variable, record.get("family", MYSQL_FAMILY)):
+                raise InvalidParameter(
+                    f"The parameter {variable} needs the family {PARAMETERS[variable].since.family}."
+                )
             value = parse_value(variable, text, build_inputs())
             _remove_variable(record, get_variable_name(variable))
             method = _set_apply_method(record, variable, parameter)
@@ -198,11 +204,11 @@ def _check_family(params: Params) -> str:
     return family
 
 
-def _filter_names(kind: GroupKind, params: Params) -> Iterable[str]:
+def _filter_names(kind: GroupKind, family: str, params: Params) -> Iterable[str]:
     filters = params.get("Filters", ())
     if any(item["Name"] != "parameter-name" for item in filters):
         raise InvalidParameter("The only supported filter is parameter-name.")
-    names = (name for name in PARAMETERS if _has_parameter(kind, name))
+    names = (name for name in PARAMETERS if _has_parameter(kind, name) and is_in_family(name, family))
     return [name for name in names if all(name in item["Values"] for item in filters)]
 
 

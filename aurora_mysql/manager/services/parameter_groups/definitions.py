@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 from typing import NoReturn
 
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS, MYSQL_80, EngineVersion
 from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.errors import InvalidParameter
@@ -19,7 +20,14 @@ from aurora_mysql.manager.services.parameter_groups.aurora_parameters import (
     VALUE_ALIASES,
 )
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED
-from aurora_mysql.sql.context.variables.variable_definitions import APPLIED, VARIABLES, Effect, Variable, define_static
+from aurora_mysql.sql.context.variables.variable_definitions import (
+    APPLIED,
+    VARIABLES,
+    Effect,
+    Variable,
+    define_static,
+    list_variables,
+)
 from aurora_mysql.sql.context.variables.variable_values import validate_value
 
 MAX_VALUE_CHARS = 2048
@@ -69,6 +77,15 @@ def check_name(text: str) -> str:
     if name in VARIABLES:
         raise InvalidParameter(f"The parameter {name} cannot be modified.")
     raise InvalidParameter(f"Could not find parameter with name: {text[:200]}")
+
+
+def _get_version(family: str) -> EngineVersion:
+    """Return the version whose variables a family has. PostgreSQL's families have those of MySQL 8.0."""
+    return next((one for one in ENGINE_VERSIONS.values() if one.family == family), MYSQL_80)
+
+
+def is_in_family(name: str, family: str) -> bool:
+    return PARAMETERS[name].since <= _get_version(family)
 
 
 def has_formula(name: str, text: str) -> bool:
@@ -125,9 +142,9 @@ def format_value(value: object) -> str:
     return str(int(value) if isinstance(value, bool) else value)
 
 
-def describe_default(name: str) -> Params:
+def describe_default(name: str, family: str = MYSQL_80.family) -> Params:
     """Return the API's description of a parameter that no group has changed."""
-    variable = PARAMETERS[name]
+    variable = list_variables(_get_version(family)).get(get_variable_name(name), PARAMETERS[name])
     return {
         "ParameterName": name,
         "ParameterValue": format_value(variable.default),

@@ -11,10 +11,16 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
+from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.services.parameter_groups.definitions import format_value, has_formula, parse_value
+from aurora_mysql.manager.services.parameter_groups.definitions import (
+    PARAMETERS,
+    format_value,
+    has_formula,
+    parse_value,
+)
 from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import FAMILIES, MYSQL_FAMILY
@@ -91,7 +97,8 @@ INSTANCE_GROUPS = GroupKind("DB", "pg", "rds.parameter_groups", _list_instance_u
 
 def _add_cluster_group(document: Document, name: str, description: str, values: Mapping[str, ParameterValue]) -> None:
     """Add a group with the `values` of variables. The text of a formula may stand for a value."""
-    group = document[CLUSTER_GROUPS.table][name] = build_record(description)
+    version = max((PARAMETERS[variable].since for variable in values.keys() & PARAMETERS.keys()), default=MYSQL_80)
+    group = document[CLUSTER_GROUPS.table][name] = build_record(description, version.family)
     for variable, value in values.items():
         text = format_value(value)
         stored = parse_value(variable, text, build_inputs()) if has_formula(variable, text) else value
