@@ -31,6 +31,7 @@ class Visibility:
 
     def __init__(self, catalog: Catalog, ctx: SessionContext) -> None:
         self._account = f"{ctx.user.user}@{ctx.user.host}"
+        self._version = catalog.engine_version
         self._global = _NONE
         self._patterns: list[tuple[str, frozenset[str]]] = []
         self._objects: dict[tuple[str, str], list[Grant]] = {}
@@ -39,12 +40,10 @@ class Visibility:
             if grant.table:
                 self._objects.setdefault((grant.database, grant.table), []).append(grant)
             elif grant.database:
-                held = privileges_of(grant, catalog.engine_version) | (
-                    {"GRANT OPTION"} if grant.grant_option else _NONE
-                )
+                held = privileges_of(grant, self._version) | ({"GRANT OPTION"} if grant.grant_option else _NONE)
                 self._patterns.append((grant.database, held))
             else:
-                self._global |= privileges_of(grant, catalog.engine_version)
+                self._global |= privileges_of(grant, self._version)
 
     def privileges_on(self, database: str, table: str = "") -> frozenset[str]:
         """Return the session's privileges on a whole database, table or routine (see :func:`routine_level`)."""
@@ -55,7 +54,11 @@ class Visibility:
             matching = (held for name, held in self._patterns if name == database or matches_exactly(name, database))
             privileges = self._by_database[database] = self._global.union(*matching)
         grants = self._objects.get((database, table)) if table else None
-        return privileges if grants is None else privileges.union(*map(privileges_of, grants))
+        return (
+            privileges
+            if grants is None
+            else privileges.union(*(privileges_of(grant, self._version) for grant in grants))
+        )
 
     # -- databases ----------------------------------------------------------------------------------------------
 
