@@ -61,7 +61,7 @@ class File(Protocol):
         ...
 
     def write_synced(self, buffers: Sequence[bytes], offset: int) -> int:
-        """Write `buffers` and sync in one call. Return the number of bytes written."""
+        """Write `buffers` and sync, in one system call if possible. Return the number of bytes written."""
         ...
 
     def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
@@ -196,14 +196,16 @@ class LocalFile:
         return os.pwrite(self._fd, data, offset)
 
     def write_synced(self, buffers: Sequence[bytes], offset: int) -> int:
-        if not hasattr(os, "RWF_DSYNC"):
-            return 0  # this build of Python lacks pwritev2, so the caller writes and then syncs
-        try:
-            return os.pwritev(self._fd, buffers, offset, os.RWF_DSYNC)
-        except OSError as error:
-            if error.errno != errno.EOPNOTSUPP:
-                raise
-            return 0  # this file system needs two calls
+        if hasattr(os, "RWF_DSYNC"):
+            try:
+                return os.pwritev(self._fd, buffers, offset, os.RWF_DSYNC)
+            except OSError as error:
+                if error.errno != errno.EOPNOTSUPP:
+                    raise
+        # conda-forge's Python and some file systems need two calls.
+        written_bytes = self.write_at(b"".join(buffers), offset)
+        self.sync()
+        return written_bytes
 
     def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
         threads, data = self._threads, b"".join(buffers)

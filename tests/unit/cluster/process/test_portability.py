@@ -19,7 +19,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.supervisor.handlers import Requests
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
-from aurora_mysql.storage.io.disk import LocalDisk, write_durable
+from aurora_mysql.storage.io.disk import LocalDisk
 from aurora_mysql.util.memory_files import create_memory_file
 from tests.support.engine_world import until
 
@@ -49,7 +49,7 @@ def test_a_process_is_watched_and_killed_without_the_pidfd_functions() -> None:
 def test_a_write_is_synced_without_rwf_dsync(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "fdatasync", sync := Mock(wraps=os.fdatasync))
     file = LocalDisk().open(tmp_path / "file", "create")
-    write_durable(file, b"head", b"body", 0)
+    assert file.write_synced((b"head", b"body"), 0) == 8
     file.close()
     assert (tmp_path / "file").read_bytes() == b"headbody" and sync.call_count == 1
 
