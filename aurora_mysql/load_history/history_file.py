@@ -83,7 +83,7 @@ class HistoryFile:
     def __init__(self, path: Path, root: RootKey | None, *, creates: bool = False) -> None:
         self._root, self.damaged_periods = root, 0
         address = f"{path.absolute().as_uri()}?mode={'rwc' if creates else 'rw'}"
-        self._database = sqlite3.connect(address, _BUSY_TIMEOUT_S, uri=True)
+        self._database = sqlite3.connect(address, timeout=_BUSY_TIMEOUT_S, uri=True)
         try:
             self._database.executescript(_SCHEMA if creates else "PRAGMA query_only = ON")
         except sqlite3.Error:
