@@ -75,8 +75,8 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
     if statement.type not in PREPARABLE:
         raise syntax_error(statement.text, 0)
     prepared = Prepared(source, statement, count if sample else statement.param_count, is_sample=sample is not None)
-    if statement.type in _PLANNED:
-        probe, (cached, values) = planned or await _plan_probe(planning, ctx, statement)
+    if statement.type in _PLANNED and (planned := planned or await _try_plan_probe(planning, ctx, statement)):
+        probe, (cached, values) = planned
         planning.check_privileges(ctx, cached)
         prepared.columns = cached.plan.columns
         if cached.headings and prepared.columns is not None:
@@ -118,16 +118,18 @@ async def _try_plan_sample(
         return None  # the whole statement gives the right message
 
 
-async def _plan_probe(
+async def _try_plan_probe(
     planning: Planning, ctx: SessionContext, statement: Statement
-) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]]:
-    """Return the statement with dummy values, and its plan."""
+) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]] | None:
+    """Return the statement with dummy values and its plan, or None if only an execution may refuse it."""
     probe = (
         await bind_any(planning, ctx, statement, [1] * statement.param_count) if statement.param_count else statement
     )
     try:
         return probe, await planning.plan_any(ctx, probe)
     except MySQLError as error:
+        if error.errno == ER.UPDATE_WITHOUT_KEY_IN_SAFE_MODE:
+            return None  # that depends on the real values, and on sql_safe_updates at that time
         if error.errno == ER.PARSE_ERROR and probe.text != statement.text:
             await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
         raise

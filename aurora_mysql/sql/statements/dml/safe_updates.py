@@ -54,7 +54,7 @@ def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:
         or tree.args.get("using")
     ):
         return
-    if limit is not None:
+    if limit is not None or reads_no_rows(tree, plan_ctx):
         return
     if where is None:
         raise mysql_error(ER.UPDATE_WITHOUT_KEY_IN_SAFE_MODE)
