@@ -157,6 +157,15 @@ def with_parameters(sql: str) -> tuple[str, list[Parameter]]:
     return "".join((*parts, sql[done:])), values
 
 
+def needs_literal_dates(answer: Observation, *, reads: bool) -> bool:
+    """Return whether a prepared statement has changed nothing, and has the recorded answer only when sent as text.
+
+    MySQL too treats an invalid date in a comparison differently if it is a parameter.
+    """
+    has_invalid_date = not answer.error and any(map(_INVALID_DATE.fullmatch, answer.messages or ()))
+    return has_invalid_date and (reads or not answer.affected)
+
+
 class PreparedPath(ExecutionPath):
     """Sends statements with parameters over the binary protocol, and executes reads twice."""
 
@@ -166,9 +175,7 @@ class PreparedPath(ExecutionPath):
         reads = self._effects.only_reads(sql)
         text, values = with_parameters(sql) if reads or self._effects.only_writes_rows(sql) else (sql, [])
         found = observe_prepared(self.connection, text, values, times=2 if reads else 1)
-        # MySQL too treats an invalid date in a comparison differently if it is a parameter.
-        has_invalid_date = values and not found.error and any(map(_INVALID_DATE.fullmatch, found.messages or ()))
-        if found.error == _NOT_PREPARABLE or (has_invalid_date and (reads or not found.affected)):
+        if found.error == _NOT_PREPARABLE or (values and needs_literal_dates(found, reads=reads)):
             return self._send_unchanged(sql)
         self.taken += 1
         return found

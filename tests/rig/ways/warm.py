@@ -17,7 +17,7 @@ from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from tests.rig.observation import Observation, record_warnings
 from tests.rig.servers import Session
 from tests.rig.ways.binary_protocol import Parameter, execute, prepare
-from tests.rig.ways.sessions import CachedPath, with_parameters
+from tests.rig.ways.sessions import CachedPath, needs_literal_dates, with_parameters
 from tests.support.local_server import LocalServer
 
 _MAX_REPEATS = 5
@@ -115,9 +115,12 @@ class WarmPreparedPath(WarmPath):
         except pymysql.MySQLError as error:
             return Observation(error=error.args[0])
         try:
-            return self._send_warm(sql, partial(self._execute, number, values))
+            answer = self._send_warm(sql, partial(self._execute, number, values))
         finally:
             self.connection._execute_command(COMMAND.COM_STMT_CLOSE, number)
+        if values and needs_literal_dates(answer, reads=self._effects.only_reads(sql)):
+            return self._send_unchanged(sql)
+        return answer
 
     def _execute(self, number: bytes, values: Sequence[Parameter]) -> Observation:
         try:
