@@ -68,6 +68,12 @@ UNIT = (
     "tests/unit/sql/statements/select/test_plans.py",
     "tests/unit/session/mysql/protocol",
     "tests/unit/session/routing",
+    # Engine version 8.4, lower-case names and MariaDB's collations
+    "tests/golden/lower_case",
+    "tests/golden/mysql84",
+    "tests/unit/cluster/instance/test_engine_version.py",
+    "tests/unit/sql/statements/ddl/test_mariadb_collations.py",
+    "tests/unit/sql/test_version_change.py",
     # Only permitted accounts get access
     "tests/unit/iam",
     "tests/unit/session/mysql/test_account_controls.py",
@@ -82,6 +88,7 @@ UNIT = (
     "tests/unit/replication",
     # The scripts and the reference pages match the code
     "tests/unit/cluster/commands/test_reference_page.py",
+    "tests/unit/test_dependencies.py",
     "tests/unit/test_developer_pages.py",
     "tests/unit/test_script_imports.py",
 )
@@ -138,6 +145,7 @@ SMOKE = (
     "tests/manager/test_iam_login.py::test_iam_login",
     # Operation, monitoring and upgrades
     "tests/cluster/test_detached_start.py::test_start_returns_when_the_urls_work",
+    "tests/cluster/test_engine_version.py::test_an_upgrade_reaches_every_endpoint_and_survives_everything",
     "tests/cluster/test_load_history.py::test_an_idle_blocker_is_named_with_its_last_statement[core]",
     "tests/cluster/test_metrics.py",
     "tests/cluster/test_query_logs.py",
