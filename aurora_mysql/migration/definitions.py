@@ -157,4 +157,5 @@ def _reprint_program(cluster: Client, program: Program) -> Program:
             return program
         printed = show_definition(cluster, kind, STATE_DATABASE, _name_scratch(kind))[0]
         _drop_scratch(cluster, kind)
-    return replace(program, definition=printed.replace(quote_name(_name_scratch(kind)), name[1], 1))
+    scratch = _quote_scratch(kind) if kind == "VIEW" else quote_name(_name_scratch(kind))
+    return replace(program, definition=printed.replace(scratch, name[1], 1))

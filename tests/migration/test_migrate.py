@@ -352,6 +352,22 @@ def test_check_names_both_ends_of_a_dependency_on_what_stays_behind(pair: Pair) 
     }
 
 
+@pytest.mark.parametrize("pair", ["mariadb"], indirect=True)
+def test_mariadb_collations_and_views_move_unless_keys_collide(pair: Pair) -> None:
+    pair.create(
+        """ALTER DATABASE shop COLLATE utf8mb4_uca1400_ai_ci;
+        CREATE TABLE w (id INT PRIMARY KEY, s VARCHAR(9) COLLATE utf8mb3_uca1400_as_ci UNIQUE);
+        CREATE VIEW v AS SELECT id FROM w WHERE id < 5 AND id > 0;
+        INSERT INTO w VALUES (1, 'cote'), (2, 'côte')"""
+    )
+    output = pair.migrate(pair.url, code=1)
+    assert "utf8mb3_uca1400_as_ci is replaced with utf8mb3_unicode_520_ci" in output and "Duplicate entry" in output
+    run(pair.source, "UPDATE shop.w SET s = 'coast' WHERE id = 2")
+    pair.migrate(pair.url)
+    pair.migrate("compare")
+    pair.assert_equal("SELECT * FROM shop.w ORDER BY id")
+
+
 @pytest.mark.parametrize("pair", ["mysql", pytest.param("mariadb", marks=pytest.mark.exhaustive)], indirect=True)
 def test_comparison_names_the_definitions_that_differ(pair: Pair) -> None:
     pair.create("CREATE TABLE u (id INT PRIMARY KEY, e VARCHAR(9), UNIQUE (e))")

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from contextlib import closing
+from types import SimpleNamespace
 
 import pymysql
 import pytest
 
+from aurora_mysql.binlog.query_settings import decode_settings
 from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.catalog.collations.mariadb import NEAREST_BY_ID
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.replication.replica.logged_statement import select_statements
+from aurora_mysql.sql.context.replica_control import Filters
 from aurora_mysql.sql.parse.portability.collations import replace_collations
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from tests.support.local_server import query, run_local_server
 from tests.support.mariadb import MariaDb
 
@@ -98,3 +104,13 @@ def test_names_and_ids_are_those_of_mariadb(tmp_path):
         )
     assert {number: get_collation(name).name for number, name, _ in rows} == NEAREST_BY_ID
     assert all(get_collation(name).charset == charset for _, name, charset in rows)
+
+
+def test_replicated_definitions_get_the_default_collations_of_mariadb_11():
+    """The bytes are the settings of a statement that MariaDB 11.8 logged."""
+    logged = "000000000101000020540000000006037374648305210000082300000a2d0000093600000b3c00000c04000900090009"
+    event = SimpleNamespace(database="m", settings=decode_settings(bytes.fromhex(logged), True))
+    sql = "CREATE TABLE n (a TEXT CHARSET utf8mb4, b TEXT CHARSET utf8)"
+    [statement] = select_statements(sql, event, SqlMode(0), Filters(), Catalog())
+    assert statement.text == sql.replace("utf8)", "utf8 COLLATE utf8mb3_unicode_520_ci )")
+    assert NEAREST_BY_ID[event.settings.collation_ids[1]] == "utf8mb4_0900_ai_ci"
