@@ -38,6 +38,7 @@ from aurora_mysql.cluster.commands.service import ServiceCommands, separate_clie
 from aurora_mysql.cluster.commands.start import initialise, start
 from aurora_mysql.cluster.commands.status import format_status
 from aurora_mysql.cluster.commands.subcommands import CONFIG_HELP, DATA_DIR_HELP, RunCommand, parse_duration
+from aurora_mysql.cluster.commands.versions import add_versions
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
@@ -345,6 +346,7 @@ def _status(options: argparse.Namespace) -> int:
     else:
         document = _call_supervisor(options, SupervisorRpc.status())
     document = {"cluster_id": state.cluster_id, "health": assess_health(document), **document}
+    add_versions(document, directory, state)
     print(json.dumps(document, indent=2) if options.json else format_status(document))
     return 0
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from aurora_mysql.cluster.commands.engine_version import format_engine
 from aurora_mysql.cluster.commands.health import assess_health
+from aurora_mysql.cluster.commands.versions import describe_versions, get_machine_version
 from aurora_mysql.cluster.process.status_document import (
     CopyDocument,
     InstanceStatus,
@@ -66,6 +67,7 @@ def format_machines(document: MachinesStatus) -> list[str]:
                 "STATE": row["state"],
                 "STORES": ",".join(row["keeps"]),
                 "ETCD": row.get("etcd") or "",
+                "RELEASE": get_machine_version(row) or "",
                 "NOTES": ", ".join(notes),
             }
         )
@@ -96,6 +98,7 @@ def format_status(document: StatusDocument) -> str:
     writer_first = sorted(document["instances"], key=lambda item: item["role"] != "writer")
     if engine := next(filter(None, (item.get("engine") for item in writer_first)), None):
         lines.append(_format_field("engine version", format_engine(engine)))
+    lines += [_format_field(label, text) for label, text in describe_versions(document)]
     if modes := [mode for item in document["instances"] for mode in item.get("modes", ())]:
         lines.append(_format_field("modes", ", ".join(modes)))
     if encryption["enabled"]:

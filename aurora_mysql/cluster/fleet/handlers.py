@@ -22,7 +22,13 @@ from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.instance_rpc import CheckpointResult, InstanceRpc, WriterRpc
 from aurora_mysql.cluster.process.methods import R, Request, list_methods
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
-from aurora_mysql.cluster.process.status_document import InstanceStatus, MachinesStatus, MachineStatus, StatusDocument
+from aurora_mysql.cluster.process.status_document import (
+    InstanceStatus,
+    MachinesStatus,
+    MachineStatus,
+    ProcessStatus,
+    StatusDocument,
+)
 from aurora_mysql.cluster.process.supervisor_rpc import MachinesRpc, RegionPromotion, SupervisorRpc
 from aurora_mysql.cluster.state import region_promotion
 from aurora_mysql.network.roster import ZONES
@@ -132,7 +138,13 @@ class FleetRequests:
         zones = {machine.name: machine.zone for machine in self._node_dir.roster.machines}
         instances = [{**item, "zone": zones.get(item["machine"], "")} for item in instances]
         instances.sort(key=lambda item: order.get(item["machine"], 0))
-        return {**status, "instances": instances, "machines": await self.machines()}
+        processes: list[ProcessStatus] = [
+            {**process, "machine": name}
+            for name, peer in fleet.peers.items()
+            if (report := peer.report) is not None
+            for process in report.processes
+        ]
+        return {**status, "instances": instances, "processes": processes, "machines": await self.machines()}
 
     async def machines(self) -> MachinesStatus:
         """Return the `machines` object of `aurora-mysql status`."""

@@ -73,13 +73,14 @@ class InstanceStatus(InstanceSummary, total=False):
     listens_on: list[str]
     zone: str
     machine: str
+    version: str | None
 
 
 class ProcessStatus(TypedDict):
     """One process. `name` is that of its file in run/, and `machine` is present only in a multi-machine cluster."""
 
     name: str
-    pid: int | None
+    pid: int
     version: str
     machine: NotRequired[str]
 
@@ -89,6 +90,15 @@ class RouterStatus(TypedDict):
     pid: int | None
     retired_processes: int
     counters: dict[str, int]
+    version: NotRequired[str | None]
+
+
+class FormatsStatus(TypedDict):
+    """The formats of this machine's data directory. `pending` ones wait for the end of an upgrade."""
+
+    oldest_release: str | None
+    active: list[str]
+    pending: list[str]
 
 
 class CopyDocument(TypedDict):
@@ -179,7 +189,9 @@ class MachineStatus(TypedDict):
     etcd: NotRequired[str | None]
     keeps: list[str]
     clock_offset_ms: float | None
+    #: The number that its supervisor reports. `version` is what that says about the release.
     release: str
+    version: NotRequired[str | None]
 
 
 class MachinesStatus(TypedDict):
@@ -214,4 +226,7 @@ class StatusDocument(TypedDict):
     bucket_move_error: NotRequired[str]
     encryption: EncryptionStatus
     machines: NotRequired[MachinesStatus]
+    #: A supervisor lists only those of other machines. The command adds the rest, and `formats` (versions.py).
+    processes: NotRequired[list[ProcessStatus]]
+    formats: NotRequired[FormatsStatus]
     auto_pause: NotRequired[PauseStatus]

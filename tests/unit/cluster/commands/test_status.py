@@ -8,6 +8,7 @@ import pytest
 
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.commands.status import format_machines, format_size, format_status
+from aurora_mysql.cluster.commands.versions import describe_versions
 
 
 @pytest.mark.parametrize(
@@ -51,19 +52,34 @@ def test_status_without_a_volume() -> None:
 def make_machines(state: str = "ok", etcd: str = "ok") -> dict[str, Any]:
     row = {"address": "::1", "port": 3310, "region": "main", "zone": "az-a", "leaving": False, "etcd": None}
     rows = [
-        {**row, "name": "m1", "state": "ok", "keeps": ["az-a", "az-b"], "clock_offset_ms": 0},
-        {**row, "name": "m2", "state": state, "keeps": [], "clock_offset_ms": None},
+        {**row, "name": "m1", "state": "ok", "keeps": ["az-a", "az-b"], "clock_offset_ms": 0, "release": "0.1.0"},
+        {**row, "name": "m2", "state": state, "keeps": [], "clock_offset_ms": None, "release": ""},
     ]
     return {"own": "m1", "list": rows, "etcd": etcd, "settled": True}
 
 
 def test_machines_are_a_table_without_empty_columns() -> None:
     assert format_machines(make_machines("lost")) == [
-        "MACHINE  ADDRESS     REGION  ZONE  STATE  STORES     NOTES",
-        "m1       [::1]:3310  main    az-a  ok     az-a,az-b  this machine",
-        "m2       [::1]:3310  main    az-a  lost   -          -",
+        "MACHINE  ADDRESS     REGION  ZONE  STATE  STORES     RELEASE         NOTES",
+        "m1       [::1]:3310  main    az-a  ok     az-a,az-b  0.5 or earlier  this machine",
+        "m2       [::1]:3310  main    az-a  lost   -          -               -",
         "",
         "etcd              ok",
+    ]
+
+
+def test_processes_are_grouped_by_machine_and_release() -> None:
+    versions = {"instance-1": "0.5", "machine.router": "0.6.0", "machine.router.7": "0.5", "supervisor": "0.6.0"}
+    document = {
+        "endpoints": {"postgresql": "127.0.0.1:1"},
+        "instances": [{"id": "instance-1"}],
+        "processes": [{"name": name, "version": version, "machine": "m1"} for name, version in versions.items()],
+        "formats": {"oldest_release": None, "pending": ["new"]},
+    }
+    assert describe_versions(document) == [
+        ("release", "0.5 on m1: instance-1, retired router, PostgreSQL endpoint"),
+        ("release", "0.6.0 on m1: supervisor, router"),
+        ("data format", "off until every process on every machine is upgraded: new"),
     ]
 
 
