@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -13,12 +14,14 @@ from pathlib import Path
 import pymysql
 import pytest
 
+from aurora_mysql import __version__
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
 from aurora_mysql.storage.cache.upload import upload_for_eviction
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.util.formats import READABLE_FORMATS
 from tests.support.block_files import ModelFile
 from tests.support.checkpoints import publish_file
 from tests.support.cluster import PASSWORD, Cluster, wait_for
@@ -60,8 +63,44 @@ PUBLISH_AND_SCRUB[FOURTH_RELEASE] = PUBLISH_AND_SCRUB[LAST_RELEASE]
 PRINT_RESULT = "print(lost, [(one.lsn, one.proved) for one in store.all()])"
 
 
+def read_files(root: Path) -> dict[Path, tuple[int, int]]:
+    return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in root.rglob("*")}
+
+
+def upgrade_and_watch_formats(cluster: Cluster, old_pids: dict[str, int]) -> None:
+    """Run `upgrade`, and check that old processes can read cluster.json until the last of them is replaced."""
+    with ThreadPoolExecutor(1) as pool:
+        upgrade = pool.submit(cluster.cli, "upgrade", timeout_s=240)
+        path = cluster.data_dir / "cluster.json"
+        wait_for(lambda: upgrade.done() or json.loads(path.read_text())["format_version"] > 5, 240, "the new format")
+        kept = {name for name, pid in cluster.pids().items() if old_pids.get(name) == pid}
+    assert upgrade.result().returncode == 0, upgrade.result().stderr
+    assert kept == {"supervisor"}
+    status = cluster.status()
+    assert {one["version"] for one in status["processes"] if one["name"] in old_pids} == {__version__}
+    assert set(status["formats"]["active"]) == READABLE_FORMATS
+
+
+def check_refusals(directory: Path, release: Path) -> None:
+    """Check that the release refuses the stopped cluster, its clone and its export, and changes none of them."""
+    environment = {**os.environ, "PYTHONPATH": str(release)}
+    for source, arguments, message in (
+        ("data", "start --port=0 --reader-port=0 --data-dir=data", "has format 7"),
+        ("data", "snapshot delete new --data-dir=data", "has format 7"),
+        ("clone", "start --port=0 --reader-port=0 --data-dir=clone", "has format 7"),
+        ("export", "snapshot restore --from=export --target-dir=restored --data-dir=none", "has manifest format 5"),
+    ):
+        before = read_files(directory / source)
+        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments.split()]
+        done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, timeout=60)
+        assert done.returncode == 1 and message in done.stderr and "Traceback" not in done.stderr, done.stderr
+        assert read_files(directory / source) == before
+
+
 @needs_programs("git")
-def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_release: Path, working_tree: Path) -> None:
+def test_no_commit_is_lost_and_sessions_survive(
+    tmp_path: Path, release_commit: str, installed_release: Path, working_tree: Path
+) -> None:
     site = tmp_path / "site"
     install(installed_release, site)
     with closing(Cluster(tmp_path, readers=1, config="[volume]\ncheckpoint_interval_s = 5", code=site)) as cluster:
@@ -76,11 +115,13 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_releas
 
             install(working_tree, site)
             load.wait_for_commits()
-            upgraded = cluster.cli("upgrade", timeout_s=240)
-            assert upgraded.returncode == 0, upgraded.stderr
+            status = cluster.status()
+            old_version = "0.5" if release_commit == LAST_RELEASE else "0.4 or earlier"
+            assert {one["version"] for one in (*status["processes"], *status["instances"])} == {old_version}
+            assert status["formats"]["oldest_release"] is None
+            upgrade_and_watch_formats(cluster, old_pids)
             load.wait_for_commits()
 
-            assert {name for name, pid in cluster.pids().items() if old_pids.get(name) == pid} == {"supervisor"}
             load.stop_and_check_sessions()
             objects.check_upgraded()
             host, _, port = cluster.status()["endpoints"]["routing"].rpartition(":")
@@ -92,8 +133,19 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_releas
             with cluster.connect(endpoint, autocommit=True) as session:
                 load.check_rows(session)
 
+        for arguments in (
+            ("snapshot", "create", "new"),
+            ("snapshot", "export", "new", str(tmp_path / "export")),
+            ("clone", str(tmp_path / "clone")),
+            ("engine-version", "8.4"),
+        ):
+            done = cluster.cli(*arguments)
+            assert done.returncode == 0, done.stderr
+
         cluster.kill_everything()
+        check_refusals(tmp_path, installed_release)
         cluster.start()
+        assert cluster.query("SELECT LEFT(VERSION(), 3)") == [("8.4",)]
         with cluster.connect(autocommit=True) as session:
             load.check_rows(session)
         cluster.assert_clean_logs()

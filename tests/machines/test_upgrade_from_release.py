@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
+from aurora_mysql import __version__
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats, FormatState
+from tests.support.cluster import wait_for
 from tests.support.installation import install
 from tests.support.machines.fleet import Fleet
 from tests.support.skips import needs_programs
@@ -23,16 +29,37 @@ def test_old_and_new_machines_work_together(tmp_path: Path, installed_release: P
             # Without the safe path, `python -m` would import from the current directory.
             fleet[number].environment = {"PYTHONPATH": str(tmp_path / f"site-{number}"), "PYTHONSAFEPATH": "1"}
         fleet.start()
+        formats = [ClusterFormats(fleet[number].data_dir) for number in (1, 2, 3)]
         with UpgradeLoad(lambda endpoint: fleet.connect(3, endpoint, read_timeout=90)) as load:
             # The writer starts on machine 1, so the upgrade of that machine moves it while another is still old.
             for number in (2, 1, 3):
                 load.wait_for_commits()
+                assert not any(one.read().required for one in formats)
+                if number == 3:
+                    machines = json.loads(fleet[1].run("status", "--json"))["machines"]["list"]
+                    assert [one["version"] for one in machines] == [__version__, __version__, "0.5 or earlier"]
+                    assert "finish the upgrade" in fleet[1].cli("engine-version", "8.4").stderr
                 install(working_tree, tmp_path / f"site-{number}")
                 fleet[number].run("upgrade")
             load.wait_for_commits()
             load.stop_and_check_sessions()
         fleet.wait_healthy()
+        wait_for(lambda: all(one.read().active == READABLE_FORMATS for one in formats), 30, "the new formats")
+        assert {one["version"] for one in json.loads(fleet[1].run("status", "--json"))["instances"]} == {__version__}
+        fleet[3].run("engine-version", "8.4")
         for number, endpoint in ((1, "cluster"), (1, "reader"), (2, "reader"), (3, "reader")):
             with fleet.connect(number, endpoint) as session:
                 load.check_rows(session)
         fleet.assert_clean_logs()
+
+        released = {"PYTHONPATH": str(installed_release), "PYTHONSAFEPATH": "1"}
+        fleet[4].environment = released
+        assert "or later on the joining machine" in fleet[4].cli("init", "--join", fleet.token).stderr
+        # A machine whose disk is restored from before the upgrade has no record of the formats.
+        fleet[3].run("stop")
+        directory = DataDir(fleet[3].data_dir)
+        directory.save(replace(directory.load(), formats=FormatState()))
+        fleet[3].environment = released
+        fleet[3].begin()
+        refusal = f"or later on {fleet[3].name}"
+        wait_for(lambda: refusal in DataDir(fleet[1].data_dir).log("machine.gateway").read_text(), 60, "the refusal")

@@ -20,6 +20,7 @@ from typing import Unpack
 
 from aurora_mysql.cluster.fleet import tunnels
 from aurora_mysql.cluster.fleet.fleet_rpc import GatewayPorts, GatewayRoutes, GatewayRpc, PeerRpc
+from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.fleet.tunnels import StreamPair, TunnelHeader, encode_line
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
@@ -28,11 +29,13 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import MANAGER_PEERS
+from aurora_mysql.errors import StorageError
 from aurora_mysql.monitoring.health import HealthCheck, InstanceReport, Probe
 from aurora_mysql.monitoring.metrics_server import MetricsServer
 from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, is_local_peer, tune_socket
 from aurora_mysql.util.addresses import get_local_port
+from aurora_mysql.util.formats import READABLE_FORMATS, find_oldest_release
 from aurora_mysql.util.tcp_server import ConnectionServer, Serve
 
 log = logging.getLogger(__name__)
@@ -62,6 +65,7 @@ class Gateway:
     def __init__(self, directory: DataDir, config: ClusterConfig, node_dir: NodeDirectory) -> None:
         self._directory, self._config, self._node_dir = directory, config, node_dir
         self._state, self._token = directory.load(), directory.token()
+        self._problems = ProblemLog(log)
         self._routes = _fill_routes({})
         self._redo_port = self._link_port = self._unauthenticated = 0
         proxies: dict[str, Serve] = {
@@ -300,6 +304,10 @@ class Gateway:
             )
         elif not set(request.get("versions", ())) & set(PROTOCOL_VERSIONS):
             writer.write(encode_line({"refused": f"{self._node_dir.name} runs an incompatible release"}))
+        elif release := self._find_needed_release(request):
+            refusal = f"the cluster needs release {release} or later on {machine.name}"
+            self._problems.report(f"release {machine.name}", logging.WARNING, "refused a machine: %s", refusal)
+            writer.write(encode_line({"refused": refusal}))
         elif not (port := self._target_port(request)):
             writer.write(encode_line({"refused": f"{self._node_dir.name} has no {request.get('to')} now"}))
         else:
@@ -315,6 +323,19 @@ class Gateway:
                 f"here: {request['to']}",
                 lambda: tunnels.relay_streams((reader, writer), local, recode, gather_s),
             )
+
+    def _find_needed_release(self, request: TunnelHeader) -> str:
+        """Return the release to which the sender must upgrade, as after a restore of its disk, or an empty string."""
+        lacking = READABLE_FORMATS.difference(request.get("formats", ()))
+        if not lacking or request.get("to") in ("writer", "reader"):  # a retired gateway may still relay clients
+            return ""
+        try:
+            return find_oldest_release(lacking & self._directory.formats.read().active)
+        except StorageError as error:  # a failing disk must not cut this machine off
+            self._problems.report(
+                "formats", logging.WARNING, "the release of another machine is not checked: %s", error
+            )
+            return ""
 
     def _target_port(self, request: TunnelHeader) -> int:
         if process := {"supervisor": "supervisor", "manager": MANAGER_PEERS}.get(request.get("to", "")):

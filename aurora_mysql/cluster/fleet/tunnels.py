@@ -18,6 +18,7 @@ from aurora_mysql.network.addresses import resolve_async
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
 from aurora_mysql.network.roster import Machine, RosterDocument
+from aurora_mysql.util.formats import READABLE_FORMATS
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
 
 StreamPair = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -35,6 +36,7 @@ class TunnelHeader(TypedDict, total=False):
 
     Attributes:
         to: the target: "supervisor", "manager", "writer", "reader", "redo" or "join".
+        formats: the formats that the sender can read.
         packed: the redo is compressed.
         client, own, port: the client's address, whether it is on the gateway's machine, and the port that it dialled.
         listener: the address of the custom endpoint, if the client has dialled one.
@@ -43,6 +45,7 @@ class TunnelHeader(TypedDict, total=False):
     """
 
     versions: Sequence[int]
+    formats: Sequence[str]
     to: str
     instance: str
     packed: bool
@@ -98,7 +101,8 @@ async def open_tunnel(
             if peer_fingerprint(writer) != machine.certificate:
                 raise ConnectionError(f"the server at {machine.address} is not {machine.name}")
             node_dir.pinned.remember(writer.get_extra_info("ssl_object").getpeercert(True))
-            writer.write(encode_line({"versions": PROTOCOL_VERSIONS, "to": to, **(header or {})}))
+            own: TunnelHeader = {"versions": PROTOCOL_VERSIONS, "formats": sorted(READABLE_FORMATS), "to": to}
+            writer.write(encode_line({**own, **(header or {})}))
             line = await reader.readline()
         if not line.endswith(b"\n"):
             raise ConnectionError(f"{machine.name} closed the connection")
