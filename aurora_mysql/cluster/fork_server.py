@@ -34,6 +34,8 @@ from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.unused_packages import hide_pandas
 
 _MESSAGE_BYTES = 64 << 10
+#: After a failed import, the server exits once it has been idle for this long. The supervisor retries later than that.
+_REFUSAL_IDLE_S = 0.5
 
 
 class _Message(TypedDict):
@@ -196,7 +198,11 @@ def serve(connection: socket.socket, module: str) -> None:
     # The project has no imports inside functions, so this loads every module of it that an instance can need. An
     # instance therefore never loads a file that a later upgrade has replaced.
     gc.disable()  # collections during the imports would take a fifth of the time for which a resume waits
-    run = importlib.import_module(module).main
+    try:
+        run = importlib.import_module(module).main
+    except Exception as error:
+        _refuse_requests(connection, error)
+        return
     gc.enable()
     gc.collect()
     gc.freeze()  # objects that the collector never touches stay shared after fork()
@@ -227,6 +233,17 @@ def serve(connection: socket.socket, module: str) -> None:
             os.close(descriptor)
         connection.send(json.dumps(answer).encode())
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGCHLD})
+
+
+def _refuse_requests(connection: socket.socket, error: Exception) -> None:
+    """Answer the waiting requests with the error of an import, and put its traceback into their logs."""
+    answer: _Message = {"pid": 0, "error": f"{type(error).__name__}: {error}"[:1000]}
+    with contextlib.suppress(TimeoutError):
+        while descriptors := socket.recv_fds(connection, _MESSAGE_BYTES, 2)[1]:
+            with open(descriptors[0], "rb"), open(descriptors[1], "a") as log_file:
+                traceback.print_exception(error, file=log_file)
+            connection.send(json.dumps(answer).encode())
+            connection.settimeout(_REFUSAL_IDLE_S)
 
 
 def _fork() -> int:

@@ -18,6 +18,7 @@ from aurora_mysql.cluster.instance import malloc_tuning
 from aurora_mysql.cluster.instance.instance import Instance
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlFactory
 from aurora_mysql.cluster.members.child_process import DUMP_STACKS_SIGNAL
+from aurora_mysql.cluster.members.exit_reasons import EXIT_WAITING
 from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import log_loop_exception, redact_uncaught_exceptions, set_up_logging
 from aurora_mysql.cluster.router.service import RouterService
@@ -26,7 +27,8 @@ from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
 from aurora_mysql.core._native import watch_quarantine
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.errors import AuroraError
+from aurora_mysql.errors import AuroraError, ChunkUnavailableError, KeyUnavailableError, QuorumLostError, StorageError
+from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.sql.context.quarantine import bind_to_running
 from aurora_mysql.sql.executor.planning_threads import install_unraisable_hook
 from aurora_mysql.util import recursion_limit
@@ -45,6 +47,13 @@ def _start_quarantine(directory: DataDir, root: RootKey | None) -> None:
         watch_quarantine(quarantine.get_directory(directory.run), key, root is not None)
     except OSError as error:
         log.warning("this process may not refuse statements that have crashed an instance: %s", error)
+
+
+def _may_pass(error: AuroraError, directory: DataDir) -> bool:
+    """Return whether waiting may end the error. With several machines, a storage service may still be starting."""
+    if isinstance(error, QuorumLostError | ChunkUnavailableError | KeyUnavailableError):
+        return True
+    return isinstance(error, StorageError) and NodeDirectory(directory.root).exists
 
 
 def main(arguments: Sequence[str], postgresql: PostgresqlFactory | None = None) -> int:
@@ -86,8 +95,9 @@ def main(arguments: Sequence[str], postgresql: PostgresqlFactory | None = None) 
         uvloop.run(run())
     except AuroraError as error:
         log.error("%s", error)
-        return 1
-    except Exception:
-        log.exception("the %s failed", "router" if options.id == ROUTER else "instance")
+        return EXIT_WAITING if _may_pass(error, directory) else 1
+    except Exception as error:
+        kind = "router" if options.id == ROUTER else "instance"
+        log.exception("the %s failed: %s: %s", kind, type(error).__name__, error)
         return 1
     return 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -76,7 +77,8 @@ class ClusterProcess:
     def _is_ready(self) -> bool:
         output = self._output_path.read_text(errors="replace")
         if watchdog.EXIT_MESSAGE in output or self._watchdog.poll() is not None:
-            raise ClusterError("the cluster failed to start")
+            reasons = re.findall(r"^aurora-mysql: (?!warning: )(.*)", output, re.MULTILINE)
+            raise ClusterError(": ".join(["the cluster failed to start", *reasons[-1:]]))
         return "ready" in output.splitlines()
 
     def _read_log_tails(self) -> str:

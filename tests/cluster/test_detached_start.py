@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import sqlalchemy
 
+from aurora_mysql import __version__
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import ROOT, running_pids
 
@@ -69,13 +70,34 @@ def test_a_failed_start_gives_the_reason(detached: Detached) -> None:
     assert done.returncode == 1 and f"cannot listen on 127.0.0.1:{detached.port}" in done.stderr
 
 
-def test_an_instance_that_keeps_exiting_ends_the_wait(tmp_path: Path) -> None:
-    (tmp_path / "c.toml").write_text("[tls]\ncert = 'c.toml'\nkey = 'c.toml'\n[endpoints]\nport = 0\nreader_port = 0\n")
-    try:
-        done = run(tmp_path, "start", "--detach", "--config", "c.toml", "--readers", "0")
-    finally:
-        run(tmp_path, "stop")
-    assert done.returncode == 1 and re.search(r"keeps exiting: see \S+/instance-1.log", done.stderr), done.stderr
+def test_only_a_cluster_that_has_been_ready_keeps_restarting_an_instance(tmp_path: Path) -> None:
+    working = "[manager]\nenabled = false\n[endpoints]\nport = 0\nreader_port = 0\n"
+    broken = f"{working}[tls]\ncert = 'c.toml'\nkey = 'c.toml'\n"
+
+    def start(config: str) -> tuple[int, str, bool]:
+        (tmp_path / "c.toml").write_text(config)
+        try:
+            done = run(tmp_path, "start", "--detach", "--config", "c.toml", "--readers", "0")
+            return done.returncode, done.stderr, bool(running_pids(tmp_path / "data"))
+        finally:
+            run(tmp_path, "stop")
+
+    for _ in range(2):
+        code, errors, is_running = start(broken)
+        assert (code, is_running) == (1, False), errors
+        assert re.search(r"^aurora-mysql: instance-1 can't start: .*c\.toml", errors, re.M), errors
+    assert start(working)[0] == 0
+    code, errors, is_running = start(broken)
+    assert (code, is_running) == (1, True), errors
+    assert re.search(r"keeps exiting: see \S+/instance-1.log \(.*c\.toml", errors), errors
+
+
+def test_status_shows_the_version_of_each_process(detached: Detached) -> None:
+    text = run(detached.home, "status").stdout
+    assert f"{__version__}: supervisor, instance-1, instance-2, manager, router\n" in text
+    status = json.loads(run(detached.home, "status", "--json").stdout)
+    assert {one["version"] for one in (*status["processes"], *status["instances"], status["router"])} == {__version__}
+    assert status["formats"]["active"] and not status["formats"]["pending"]
 
 
 def test_status_shows_health_and_free_space(detached: Detached) -> None:

@@ -8,19 +8,18 @@ import logging
 import os
 import socket
 import sys
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
 from aurora_mysql.cluster.commands.background import (
-    CRASH_LOOP_TEXT,
     READY_LINE,
     StartOptions,
     discard_output,
     is_detached,
 )
 from aurora_mysql.cluster.commands.engine_version import format_engine, list_ignored_settings
+from aurora_mysql.cluster.commands.start_progress import print_progress, watch_start
 from aurora_mysql.cluster.fleet.etcd import check_etcd
 from aurora_mysql.cluster.fleet.fleet import Fleet
 from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
@@ -36,7 +35,8 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import OFF, ClusterConfig
-from aurora_mysql.cluster.state.data_dir import ROUTER, ClusterState, DataDir
+from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.state.first_start import FirstStart
 from aurora_mysql.cluster.state.instance_list import check_free, choose_ports, plan_members, read_configured_tiers
 from aurora_mysql.cluster.state.manager_dir import MANAGER
 from aurora_mysql.cluster.state.postgresql_ports import choose_postgresql_ports
@@ -63,9 +63,6 @@ from aurora_mysql.util.unix_sockets import check_socket_path
 log = logging.getLogger(__name__)
 
 _JOIN_TOKEN_LIFETIME_S = 3600.0
-#: A slow start reports what it waits for when that changes, checking at the first interval, and repeats at the second.
-_PROGRESS_INTERVAL_S, _PROGRESS_REPEAT_S = 2.0, 30.0
-_CRASH_LOOP_EXITS = 3
 _POSTGRESQL_MODULE = "aurora_mysql.cluster.postgresql_main"
 #: Set in the environment of a supervisor that re-executed itself for an upgrade. Older releases set the same name.
 _REEXEC_VARIABLE = "AURORA_MYSQL_GOING_ON"
@@ -75,13 +72,6 @@ CreateVolume = Callable[[DataDir, ClusterState], None]
 
 def _print_line(line: str) -> None:
     print(line, flush=True)
-
-
-def _print_progress(line: str) -> None:
-    try:
-        print(line, file=sys.stderr, flush=True)
-    except OSError as error:  # a closed pipe or a full disk must not stop the cluster from starting
-        log.debug("failed to print progress: %s", error)
 
 
 def create_volume(directory: DataDir, state: ClusterState) -> None:
@@ -125,6 +115,7 @@ async def start(
 
     Raises:
         ConfigError, StorageError: the cluster can't be started; nothing was changed.
+        ControlError: the cluster has never been ready, and a process kept failing. All processes have stopped.
         KeyUnavailableError: the cluster is encrypted and its key is unavailable.
     """
     directory = DataDir(config.data_dir)
@@ -142,19 +133,31 @@ async def start(
         state, root, is_first_node = await _prepare(config, readers, make_volume, output, own, source, keep_instances)
         if start_options is not None:
             start_options.save(directory)
-    _print_progress(f"starting {', '.join(spec.id for spec in state.members)} (logs are in {directory.logs})")
+    print_progress(f"starting {', '.join(spec.id for spec in state.members)} (logs are in {directory.logs})")
     if state.postgresql_port:
         module = _POSTGRESQL_MODULE
+    first_start = FirstStart(directory)
+    is_first = first_start.begin(state)
     supervisor = Supervisor(config, directory, state, root=root, module=module, paused=paused)
     auto_pause = AutoPause(supervisor, Requests(supervisor).handle, stop, module, paused)
     running = asyncio.create_task(supervisor.run(stop, auto_pause.handle))
     pausing = asyncio.create_task(auto_pause.run(), name="auto-pause")
     running.add_done_callback(lambda _: pausing.cancel())
     ready = asyncio.create_task(supervisor.ready.wait())
-    progress = asyncio.create_task(_report_progress(supervisor, stop))
-    await asyncio.wait((running, ready), return_when=asyncio.FIRST_COMPLETED)
+    progress = asyncio.create_task(watch_start(supervisor, stop, is_first=is_first))
+    await asyncio.wait((running, ready, progress), return_when=asyncio.FIRST_COMPLETED)
+    if progress.done() and not (supervisor.ready.is_set() or stop.is_set()):
+        stop.set()
+        ready.cancel()
+        try:
+            first_start.record_failure(progress.result())
+        except OSError as error:
+            log.warning("failed to record why the cluster can't start: %s", error)
+        await running
+        raise ControlError(progress.result())
     progress.cancel()
-    if ready.done() and not stop.is_set():
+    if supervisor.ready.is_set() and not stop.is_set():
+        first_start.finish()
         await _print_engine(supervisor, config, output)
         output(f"cluster endpoint: {format_endpoint(config.host, state.port)}")
         output(f"reader endpoint: {format_endpoint(config.reader_host, state.reader_port)}")
@@ -170,7 +173,7 @@ async def start(
         if config.manager and (url := await supervisor.manager.wait_for_url()) is not None:
             output(f"API and console: {url}")
         elif config.manager:
-            _print_progress(f"the API and the console are not available: see {directory.log(MANAGER)}")
+            print_progress(f"the API and the console are not available: see {directory.log(MANAGER)}")
         if is_first_node and supervisor.fleet is not None:
             await _print_join_command(supervisor.fleet, output)
         output(READY_LINE)
@@ -195,41 +198,8 @@ async def _print_engine(supervisor: Supervisor, config: ClusterConfig, output: C
         if report is not None and "engine" in report:
             output(f"engine version: {format_engine(report['engine'])}")
             for warning in list_ignored_settings(config, report["engine"]):
-                _print_progress(f"aurora-mysql: warning: {warning}")
+                print_progress(f"aurora-mysql: warning: {warning}")
             return
-
-
-async def _report_progress(supervisor: Supervisor, stop: asyncio.Event) -> None:
-    began_s = printed_s = time.monotonic()
-    last_reason = ""
-    while True:
-        await asyncio.sleep(_PROGRESS_INTERVAL_S)
-        reason, now_s = _describe_wait(supervisor), time.monotonic()
-        if not stop.is_set() and (reason != last_reason or now_s - printed_s >= _PROGRESS_REPEAT_S):
-            _print_progress(f"waiting for {reason} ({now_s - began_s:.0f} s)")
-            last_reason, printed_s = reason, now_s
-
-
-def _describe_wait(supervisor: Supervisor) -> str:
-    """Return what keeps the cluster from being ready, as the object of "waiting for"."""
-    fleet = supervisor.fleet
-    # With several machines, exits are no proof of a fault: an instance can't start without the others' storage.
-    for member in supervisor.group.members.values() if fleet is None else ():
-        if member.exits >= _CRASH_LOOP_EXITS and not member.available:
-            return f"{member.id}{CRASH_LOOP_TEXT}{supervisor.directory.log(member.id)}"
-    # The router exits sooner than an instance that has the same fault, so wait to see what the instances do.
-    is_only_router = fleet is not None or all(member.available for member in supervisor.group.members.values())
-    if is_only_router and supervisor.router.exits >= _CRASH_LOOP_EXITS and not supervisor.router.is_ready:
-        return f"the router{CRASH_LOOP_TEXT}{supervisor.directory.log(ROUTER)}"
-    if fleet is not None and fleet.state.writer is None:
-        view = fleet.state.view()
-        if absent := [machine.name for machine in view.roster.machines if machine.name not in view.reports]:
-            return f"other machines: no contact with {', '.join(absent)}"
-    if pending := [member.id for member in supervisor.group.members.values() if not member.available]:
-        return f"{', '.join(pending)} to start"
-    if supervisor.group.writer() is None and (fleet is None or fleet.state.writer is None):
-        return "a writer to be elected"
-    return "the readers to catch up and the endpoints to open"
 
 
 async def initialise(config: ClusterConfig, *, readers: int | None, own: NodeOptions, token: TokenSource) -> None:
@@ -262,7 +232,7 @@ async def _prepare(
     if token and not directory.exists():
         parsed = Token.parse(token.read())
         directory.initialise(config)
-        _print_progress("contacting the cluster to join it")
+        print_progress("contacting the cluster to join it")
         output(f"joined as {(await asyncio.to_thread(join, config, directory, parsed, own)).machine}")
     fresh = not directory.exists()
     password = config.read_admin_password() if fresh else ""
@@ -295,7 +265,7 @@ async def _prepare(
     is_running = any(directory.find_process(name) for name in (GATEWAY, *(spec.id for spec in state.members)))
     choose_postgresql_ports(config, directory, state, is_running=is_running)
     if note := choose_routing_port(config, directory, state):
-        _print_progress(note)
+        print_progress(note)
     _start_logging(config, directory, root)
     state.medium.claim(state.cluster_id)
     if fresh:

@@ -51,6 +51,15 @@ class RoleChanges:
 
     async def promote(self, min_epoch: int) -> None:
         """Become the writer, unless this instance is that already. Raises AuroraError if it stays a reader."""
+        try:
+            await self._promote(min_epoch)
+        except AuroraError:
+            raise
+        except Exception as error:  # the instance would stay "promoting", and never be elected or restarted
+            log.exception("the promotion failed: %s: %s", type(error).__name__, error)
+            self._instance.exit_now(EXIT_FAILED)
+
+    async def _promote(self, min_epoch: int) -> None:
         engine, receiver = self._instance.engine, self._instance.receiver
         if receiver is None or self._instance.warm_up is None or self._stopping.is_set():
             raise ControlError("not ready")

@@ -162,6 +162,7 @@ class InstanceGroup:
                 await process.exited.wait()
             except ConfigError as error:
                 log.error("%s", error)
+                member.failures.note_failure(str(error))
                 await asyncio.sleep(1)
                 continue
             was_writer = member.is_writer
@@ -174,6 +175,7 @@ class InstanceGroup:
                     log.info("%s has stepped down (pid %d), and restarts as a reader", member.id, process.pid)
                 else:
                     log.warning("%s %s (pid %d) has exited, exit code %s", role, member.id, process.pid, code)
+                    member.failures.note_exit(code)
                 await asyncio.sleep(wait_s)
 
     def _adopt_writer(self, member: InstanceHandle, epoch: int) -> None:

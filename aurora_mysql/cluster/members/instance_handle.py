@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.child_process import InstanceProcess
+from aurora_mysql.cluster.members.exit_reasons import FailureHistory
 from aurora_mysql.cluster.members.failover import Activity, Candidate, HangDetector, RestartBackoff, Verdict
 from aurora_mysql.cluster.process.instance_report import Heartbeat, InstanceReport
 from aurora_mysql.cluster.process.instance_rpc import InstanceAssignment, InstanceRpc, PeerAddress
@@ -65,6 +66,7 @@ class InstanceHandle:
         self._detector = detector()
         #: How often the process has exited under this supervisor.
         self.exits = 0
+        self.failures = FailureHistory(directory.log(spec.id))
         self._backoff = RestartBackoff()
 
     @property
@@ -152,6 +154,7 @@ class InstanceHandle:
 
     async def start(self) -> bool:
         """Adopt the running process, or start one. Return True if it was adopted."""
+        self.failures.note_start()
         process_info = self.directory.find_process(self.id)
         self.process = InstanceProcess.adopt(process_info["pid"]) if process_info is not None else None
         adopted = self._adopted = self.process is not None

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.child_process import InstanceProcess
+from aurora_mysql.cluster.members.exit_reasons import FailureHistory
 from aurora_mysql.cluster.members.failover import RestartBackoff
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.router.registry import ROUTES_WAIT_S, stop_routers
@@ -45,6 +46,7 @@ class RouterMonitor:
         self._applied: Routes | None = None
         self._routes_changed = asyncio.Event()
         self.exits = 0
+        self.failures = FailureHistory(group.directory.log(ROUTER))
 
     # -- routes ---------------------------------------------------------------------------------------------------
 
@@ -114,10 +116,12 @@ class RouterMonitor:
             await stop_routers(self._directory)  # the endpoint may have been on under the previous supervisor
             return
         while True:
+            self.failures.note_start()
             try:
                 process = self._process = self._try_adopt() or await self._start_process()
             except ConfigError as error:
                 log.error("%s", error)
+                self.failures.note_failure(str(error))
                 await asyncio.sleep(1)
                 continue
             self._should_replace = False
@@ -128,6 +132,7 @@ class RouterMonitor:
                 self.exits += 1
                 code = await process.exit_code() if process.exited.is_set() else None
                 log.warning("the router (pid %d) has exited, exit code %s", process.pid, code)
+                self.failures.note_exit(code)
                 await asyncio.sleep(self._backoff.next_delay_s(time.monotonic() - process.started_s))
 
     def _try_adopt(self) -> InstanceProcess | None:

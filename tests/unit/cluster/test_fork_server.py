@@ -93,9 +93,12 @@ def test_import_failure_is_reported(tmp_path: Path, exits_first: bool) -> None:
     async def work(forks: ForkServer) -> None:
         if exits_first:
             forks.prepare()
+            forks._process.kill()
             forks._process.wait(30)
-        with (tmp_path / "log").open("ab") as log_file, pytest.raises(ConfigError, match="has exited"):
+        reason = "has exited" if exits_first else "ModuleNotFoundError: .*there_is_no_such_module"
+        with (tmp_path / "log").open("ab") as log_file, pytest.raises(ConfigError, match=reason):
             await forks.fork(["0"], log_file, b"\n")
+        assert exits_first or "Traceback" in (tmp_path / "log").read_text()
 
     run(work, "tests.support.there_is_no_such_module")
 

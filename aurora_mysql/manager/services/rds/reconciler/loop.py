@@ -7,6 +7,7 @@ import logging
 import time
 from dataclasses import dataclass
 
+from aurora_mysql.cluster.state.first_start import FirstStart
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
@@ -102,11 +103,15 @@ class ClusterReconciler:
     async def _observe(self, cluster: ClusterRef) -> Observation:
         self._launcher.reap()
         is_stale = is_outdated(self._manager.document, cluster)
-        if cluster.directory.find_process("supervisor") is None:
+        has_supervisor = cluster.directory.find_process("supervisor") is not None
+        failure = FirstStart(cluster.directory).read_failure()  # second, because a supervisor writes it before it exits
+        if not has_supervisor:
             return Observation(
-                has_processes=not cluster.is_home and is_running(cluster.directory), is_outdated=is_stale
+                has_processes=not cluster.is_home and is_running(cluster.directory),
+                is_outdated=is_stale,
+                start_failure=failure,
             )
-        return Observation(True, True, await self._manager.get_component(Observer).fetch(cluster), is_stale)
+        return Observation(True, True, await self._manager.get_component(Observer).fetch(cluster), is_stale, failure)
 
     async def _note_failure(self, step: Step, error: Exception) -> None:
         now_s = time.monotonic()

@@ -26,6 +26,7 @@ class Kind(Enum):
     STOP_PROCESSES = "stop the cluster"
     MARK_STARTED = "finish starting the cluster"
     MARK_STOPPED = "finish stopping the cluster"
+    MARK_FAILED = "record the failed start"
     NOTE_WRITER = "record the new writer"
     RUN_OPERATION = "apply a change"
     ADD_INSTANCE = "create the instance"
@@ -54,12 +55,20 @@ class Observation:
     """The observed state of a cluster's processes. `status` is None unless the supervisor has answered.
 
     `is_outdated` is True if they must restart to get the cluster's port, or its names and addresses.
+    `start_failure` is why the supervisor has given up the cluster's first start.
     """
 
     has_processes: bool = False
     has_supervisor: bool = False
     status: StatusDocument | None = None
     is_outdated: bool = False
+    start_failure: str = ""
+
+
+def has_failed(cluster: ClusterRecord, instances: Sequence[InstanceRecord], seen: Observation) -> bool:
+    """Return True if the first start has failed before the API offered an instance to clients."""
+    is_unused = all(_status(record) == "creating" for record in instances)
+    return bool(seen.start_failure) and cluster["attributes"]["Status"] == "available" and is_unused
 
 
 def plan_steps(cluster: ClusterRecord, instances: Sequence[InstanceRecord], seen: Observation) -> Iterator[Step]:
@@ -70,6 +79,8 @@ def plan_steps(cluster: ClusterRecord, instances: Sequence[InstanceRecord], seen
         yield Step(Kind.CREATE_DIRECTORY)
     elif cluster["is_home"]:
         yield from plan_running(cluster, instances, seen.status)
+    elif has_failed(cluster, instances, seen):
+        yield Step(Kind.MARK_FAILED)
     elif status in ("available", "starting") and len(deleting) < len(instances):
         if not seen.has_supervisor:
             yield Step(Kind.START_PROCESSES)

@@ -75,6 +75,7 @@ class StepRunner:
                 Kind.STOP_PROCESSES: self._stop_processes,
                 Kind.MARK_STARTED: self._mark_started,
                 Kind.MARK_STOPPED: lambda: self._advance("stopping", "stopped", "notification", "DB cluster stopped"),
+                Kind.MARK_FAILED: self._mark_failed,
                 Kind.RUN_OPERATION: self._run_operation,
             }[step.kind]()
 
@@ -139,6 +140,9 @@ class StepRunner:
 
     async def _stop_processes(self) -> None:
         await stop_processes(self.cluster.directory, self.manager.config.drain_timeout_s + STOP_TIMEOUT_S)
+
+    async def _mark_failed(self) -> None:
+        await self._advance("available", "failed", "failure", f"The DB cluster has failed: {self.seen.start_failure}")
 
     async def _mark_started(self) -> None:
         if self.seen.status is not None:

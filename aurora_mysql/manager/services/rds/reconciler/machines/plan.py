@@ -21,7 +21,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.cluster.process.status_document import MachineStatus, StatusDocument
 from aurora_mysql.manager.services.rds.observer import find_writer
-from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step, plan_running
+from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step, has_failed, plan_running
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 
 TOKEN_LIFETIME_S = 3600.0
@@ -54,6 +54,8 @@ def plan_steps(
     deleting = [_name(record) for record in instances if record not in list_kept(instances)]
     if status == "creating":
         yield Step(Kind.CREATE_DIRECTORY)
+    elif not shared["is_spread"] and has_failed(cluster, instances, seen):
+        yield Step(Kind.MARK_FAILED)
     elif not should_run(cluster, instances):
         if seen.has_processes:
             return
