@@ -34,6 +34,7 @@ from botocore.exceptions import ClientError
 
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import Cluster, wait_for
+from tests.support.exhaustive import mark_variants
 from tests.support.manager import ManagerProcess
 from tests.support.released_objects import ReleasedObjects
 from tests.support.skips import HAS_POSTGRESQL, NO_POSTGRESQL
@@ -148,7 +149,9 @@ def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
         restored.close()
 
 
-@pytest.mark.parametrize("commit", sorted(path.name for path in RELEASED.iterdir()))
+@pytest.mark.parametrize(
+    "commit", mark_variants(sorted(path.name for path in RELEASED.iterdir()), default=("c8aa619", "40827a3"))
+)
 def test_released_expressions_and_programs_work(tmp_path: Path, commit: str) -> None:
     extract(RELEASED / commit / "programs" / "hotel.tar.zst", tmp_path)
     replace_ports(tmp_path / "data" / "cluster.json")

@@ -112,6 +112,7 @@ def test_stores_survive_kills_failovers_and_schema_changes(cluster: Cluster) -> 
     cluster.assert_clean_logs("could not become the writer")  # it was killed too
 
 
+@pytest.mark.exhaustive  # tests/machines/test_row_store_copy.py copies a row store by default
 def test_a_new_reader_and_a_promoted_one_are_warm(cluster: Cluster) -> None:
     cluster.query(f"INSERT INTO d.t SELECT id + n * {ROWS}, k, '' FROM d.t, d.n WHERE n IN (1, 2)")  # a large table
     cluster.cli("reader", "add").check_returncode()
@@ -127,6 +128,7 @@ def test_a_new_reader_and_a_promoted_one_are_warm(cluster: Cluster) -> None:
     assert "100%" in cluster.cli("status").stdout
 
 
+@pytest.mark.exhaustive  # tests/unit/engine/rowstore/test_restart.py damages the file by default
 def test_a_damaged_store_is_discarded_and_a_backtrack_keeps_the_other(cluster: Cluster) -> None:
     ((before,),) = cluster.query("SELECT UTC_TIMESTAMP(6)")
     cluster.query("UPDATE d.t SET k = 1000 WHERE id < 500")

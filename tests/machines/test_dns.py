@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 CONFIG = f'[manager]\nenabled = true\n{DNS_SETTINGS}dns_host = "0.0.0.0"\n[failover]\nmachine_timeout_s = 3\n'
 
 
+@pytest.mark.exhaustive  # tests/manager has DNS, and test_manager.py has the loss of the leading manager
 def test_every_machine_answers_and_verifies_also_after_the_leaders_is_lost(tmp_path):
     with closing(Fleet(tmp_path, CONFIG)) as fleet:
         fleet.start()

@@ -13,6 +13,7 @@ from tests.support.preloaded.plugin import preload
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 
+@pytest.mark.exhaustive  # tests/cluster/test_panics.py has the same on one machine
 def test_a_client_that_retries_aborts_only_one_writer(tmp_path, monkeypatch):
     monkeypatch.setenv("AURORA_MYSQL_TEST_PANICS", "1")
     config = "[failover]\nhang_timeout_s = 4.0\n[cluster]\nreaders = 0\n"

@@ -21,7 +21,6 @@ from tests.support.blue_green import Application, get_name, wait_for_status
 from tests.support.cluster import ROOT, wait_for
 from tests.support.console import ConsoleClient, get_administrator_key
 from tests.support.deployment_model import CONSTRAINTS, Shop, build_violation
-from tests.support.exhaustive import mark_seeds
 from tests.support.guarded_s3 import refuse, run_guarded_s3
 from tests.support.manager import ManagerProcess, connect
 from tests.support.object_store import CREDENTIALS
@@ -233,7 +232,8 @@ def scenario(tmp_path, seed):
             site.assert_clean_log()
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(1, 7), default=[1]))
+@pytest.mark.exhaustive  # test_blue_green.py and the unit tests have switchovers and guards in a fixed order
+@pytest.mark.parametrize("seed", range(1, 7))
 def test_an_accepted_switchover_keeps_rows_constraints_guards_roles_and_events(scenario):
     shop = scenario.shop
     scenario.add_events("early")

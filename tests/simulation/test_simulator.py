@@ -9,7 +9,7 @@ from tests.simulation.journal_mutations import JOURNAL_MUTATIONS
 from tests.simulation.mutations import LEASE_MUTATIONS, MUTATIONS, NETWORK_MUTATIONS, Mutation
 from tests.simulation.run import run_seed
 from tests.simulation.world import FIRST_NETWORK_SEED, World
-from tests.support.exhaustive import mark_seeds
+from tests.support.exhaustive import mark_seeds, mark_variants
 
 
 @pytest.mark.parametrize("first", mark_seeds(range(0, 100, 20), default=[0]))
@@ -40,12 +40,14 @@ def test_same_seed_replays_identically() -> None:
         assert trace(seed) == trace(seed)
 
 
-#: These repeat mutations of MUTATIONS with remote copies, which takes much longer.
-REMOTE_VARIANTS = [pytest.param(one, marks=pytest.mark.exhaustive) for one in NETWORK_MUTATIONS]
+#: Mutations test the simulator itself, so a sample runs by default. Those with remote copies take much longer.
+LOCAL_MUTATIONS = (*MUTATIONS, *JOURNAL_MUTATIONS, *LEASE_MUTATIONS)
 
 
 @pytest.mark.parametrize(
-    "mutation", (*MUTATIONS, *JOURNAL_MUTATIONS, *LEASE_MUTATIONS, *REMOTE_VARIANTS), ids=lambda one: one.name
+    "mutation",
+    mark_variants((*LOCAL_MUTATIONS, *NETWORK_MUTATIONS), default=LOCAL_MUTATIONS[::3]),
+    ids=lambda one: one.name,
 )
 def test_simulator_detects_injected_bug(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     """Seeds that detected the mutation before run first. Others take over when the code has changed."""
