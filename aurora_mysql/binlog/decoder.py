@@ -189,22 +189,30 @@ def _parse_heartbeat(header: Header, cursor: Cursor) -> Event:
     return events.Heartbeat(header, fields.get(_HEARTBEAT_FILE_FIELD, b"").decode(), position)
 
 
-def _check_gtid(event: events.Gtid) -> Event:
+def decode_gtid(event: bytes) -> events.Gtid:
+    """Decode a GTID event of the cluster's own log, with or without a tag."""
+    header = Header._make(HEADER.unpack_from(event))
+    parse = _parse_tagged_gtid if header.type == EventType.TAGGED_GTID else _parse_gtid
+    return parse(header, Cursor(event[HEADER_BYTES:-CHECKSUM_BYTES]))
+
+
+def _check_gtid(event: events.Gtid) -> events.Gtid:
     if event.source is not None and not 1 <= event.number <= MAX_NUMBER:
         raise BinlogError("its GTID's number is out of range")
     return event
 
 
-def _parse_gtid(header: Header, cursor: Cursor) -> Event:
+def _parse_gtid(header: Header, cursor: Cursor) -> events.Gtid:
     _, uuid, number, _, last_committed, sequence_number = cursor.unpack(events.GTID_FIELDS)
-    time_us = original_us = cursor.read_int(events.COMMIT_TIME_BYTES) if cursor.remaining_bytes else 0
+    has_time = cursor.remaining_bytes >= events.COMMIT_TIME_BYTES
+    time_us = original_us = cursor.read_int(events.COMMIT_TIME_BYTES) if has_time else 0
     if time_us & events.HAS_ORIGINAL_TIME:
         time_us, original_us = time_us ^ events.HAS_ORIGINAL_TIME, cursor.read_int(events.COMMIT_TIME_BYTES)
     source = format_source(uuid) if header.type == EventType.GTID else None
     return _check_gtid(events.Gtid(header, source, number, last_committed, sequence_number, time_us, original_us))
 
 
-def _parse_tagged_gtid(header: Header, cursor: Cursor) -> Event:
+def _parse_tagged_gtid(header: Header, cursor: Cursor) -> events.Gtid:
     def read_field(field: int) -> int:
         if cursor.read_varint() != field:
             raise BinlogError(f"field {field} is missing")

@@ -1,4 +1,4 @@
-"""Encodes events as MySQL 8.0 writes them. :func:`frame_event` adds the header and the checksum to a body.
+"""Encodes events as MySQL writes them. :func:`frame_event` adds the header and the checksum to a body.
 
 The native core writes the events that every transaction has (`core/native/src/binlog/`).
 """
@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.binlog import events
 from aurora_mysql.binlog.events import HEADER_BYTES
-from aurora_mysql.binlog.gtid import GtidSet
+from aurora_mysql.binlog.gtid import GtidSet, supports_tags
 from aurora_mysql.binlog.query_settings import QuerySettings, encode_settings
 from aurora_mysql.binlog.source_rules import RowsMode
 from aurora_mysql.binlog.table_map import TABLE_ID_BYTES, encode_table_map
@@ -22,6 +22,11 @@ from aurora_mysql.core import _native
 _FIXED_FIELD_BYTES = bytes((
     0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 98, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0, 0, 10, 10, 10, 42, 42, 0,
     18, 52, 0, 10, 40, 0,
+))  # fmt: skip
+#: MySQL 8.4 adds the tagged GTID event, and no longer has the first version of rows events.
+_FIXED_FIELD_BYTES_84 = bytes((
+    0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 99, 0, 4, 26, 8, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 10, 10, 10, 42, 42, 0,
+    18, 52, 0, 10, 40, 0, 0,
 ))  # fmt: skip
 _LOST_EVENTS = 1
 #: The extra data of a rows event consists of nothing but its own size.
@@ -45,7 +50,8 @@ def frame_event(
 def encode_format_description(server_version: str, *, checksums: bool = True) -> bytes:
     # A start time other than 0 would make a replica roll back its transaction and drop its temporary tables.
     fields = events.FORMAT_FIELDS.pack(events.FORMAT_VERSION, server_version.encode(), 0, HEADER_BYTES)
-    return fields + _FIXED_FIELD_BYTES + bytes((checksums,))
+    sizes = _FIXED_FIELD_BYTES_84 if supports_tags(server_version) else _FIXED_FIELD_BYTES
+    return fields + sizes + bytes((checksums,))
 
 
 def encode_previous_gtids(gtids: GtidSet) -> bytes:

@@ -22,7 +22,7 @@ Interval = tuple[int, int]
 MAX_NUMBER = 2**63 - 2
 UUID_BYTES = 16
 _UUID = re.compile(r"[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}")
-_TAG = re.compile(r"[a-z_][a-z0-9_]{0,31}")
+TAG = re.compile(r"[a-z_][a-z0-9_]{0,31}")
 _INTERVAL = re.compile(r"([0-9]{1,19})(?:\s*-\s*([0-9]{1,19}))?")
 _MARIADB_GTID = re.compile(r"([0-9]{1,10})-([0-9]{1,10})-([0-9]{1,20})")
 _WIRE_INTERVAL = struct.Struct("<QQ")
@@ -32,9 +32,13 @@ _TAGGED_FORMAT = b"\1"
 
 @lru_cache(maxsize=256)
 def format_source(uuid: bytes, tag: str = "") -> str:
-    if tag and not _TAG.fullmatch(tag):
+    if tag and not TAG.fullmatch(tag):
         raise BinlogError("a GTID has an invalid tag")
     return str(UUID(bytes=uuid)) + (f":{tag}" if tag else "")
+
+
+def supports_tags(server_version: str) -> bool:
+    return tuple(map(int, re.findall("[0-9]+", server_version)[:2])) >= (8, 3)
 
 
 def pack_uuid(uuid: str) -> bytes:
@@ -156,7 +160,7 @@ def _parse_ranges(text: str) -> Iterator[tuple[str, int, int]]:
     for part in parts:
         if interval := _INTERVAL.fullmatch(part):
             yield source, int(interval[1]), int(interval[2] or interval[1])
-        elif _TAG.fullmatch(part):
+        elif TAG.fullmatch(part):
             source = format_source(pack_uuid(uuid), part)
         else:
             raise BinlogError(f"{part[:64]!r} is neither an interval nor a tag of a GTID set")

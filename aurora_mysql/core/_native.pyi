@@ -243,7 +243,7 @@ class PartEncoder:
 
 @final
 class EventWriter:
-    """Continues a binary log. `end` and `file` have the offset and the GTID of its end and of its file's start."""
+    """Continues a binary log. `end` has its offset and next GTID, `file` its file's offset and transaction count."""
 
     offset: int
     next_gtid: int
@@ -257,7 +257,9 @@ class EventWriter:
         begin: _Event,
         commit: _Event,
     ) -> None: ...
-    def start_file(self, magic: bytes) -> None: ...
+    def use_tag(self, tagged: tuple[str, int] | None) -> None:
+        """Number the following transactions with a tag, from the given number on, or again from `next_gtid`."""
+    def start_file(self, magic: bytes, server_version: int) -> None: ...
     def add_event(self, event: _Event, time_us: int, server_id: int) -> None: ...
     def add_transaction(
         self, events: Sequence[_Event], time_us: int, server_id: int, commit_time_us: int, is_ddl: bool

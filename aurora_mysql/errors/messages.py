@@ -461,11 +461,16 @@ ERRORS: dict[int, tuple[str, str]] = {
         "23000",
         "Foreign key constraint for table '%s', record '%s' would lead to a duplicate entry in table '%s', key '%s'",
     ),
+    ER.VARIABLE_NOT_SETTABLE_IN_SF_OR_TRIGGER: (
+        "HY000",
+        "The system variable %s cannot be set in stored functions or triggers.",
+    ),
     ER.VARIABLE_NOT_SETTABLE_IN_TRANSACTION: (
         "HY000",
         "The system variable %s cannot be set when there is an ongoing transaction.",
     ),
     ER.MALFORMED_GTID_SET_SPECIFICATION: ("HY000", "Malformed GTID set specification '%.200s'."),
+    ER.MALFORMED_GTID_SPECIFICATION: ("HY000", "Malformed GTID specification '%.200s'."),
     ER.BAD_REPLICA_AUTO_POSITION: (
         "HY000",
         "Parameters SOURCE_LOG_FILE and SOURCE_LOG_POS cannot be set when SOURCE_AUTO_POSITION is active.",
@@ -992,6 +997,7 @@ ERRORS: dict[int, tuple[str, str]] = {
         "Failed to generate invisible primary key. Auto-increment column already exists.",
     ),
     ER.CTE_RECURSIVE_NOT_UNION: ("HY000", "Recursive table reference in EXCEPT or INTERSECT operand is not allowed."),
+    ER.SPECIFIC_ACCESS_DENIED: ("HY000", "Access denied; you need %s privilege(s) for this operation"),
     ER.WARN_DEPRECATED_WITH_NOTE: ("HY000", "'%s' is deprecated and will be removed in a future release. %s"),
     ER.EXPLAIN_INTO_IMPLICIT_FORMAT_NOT_SUPPORTED: ("HY000", "EXPLAIN INTO does not support implicit FORMAT."),
     ER.EXPLAIN_INTO_FORMAT_NOT_SUPPORTED: ("HY000", "EXPLAIN INTO does not support FORMAT=%s."),

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from aurora_mysql.catalog.name_case import lower_name
+from aurora_mysql.migration.client import parse_version
 from aurora_mysql.migration.inventory import Inventory
 from aurora_mysql.migration.output import Finding
 
@@ -88,9 +91,45 @@ def check_settings(source: Mapping[str, str], cluster: Mapping[str, str], system
             value = f"'{theirs[name]}'" if name == "time_zone" else "..."
             advice = f"If your applications depend on it, run SET PERSIST {name} = {value} in the cluster."
             yield Finding(f"{name} is '{theirs[name]}' on the source, but not in the cluster", advice, is_problem=False)
-    if source["lower_case_table_names"] != cluster["lower_case_table_names"]:
-        advice = "Check that applications and schema changes write table names as SHOW TABLES does."
-        yield Finding("the source ignores the case of table names, unlike the cluster", advice, is_problem=False)
+    yield from check_name_case(source["lower_case_table_names"], cluster["lower_case_table_names"])
+
+
+def check_name_case(source: str, cluster: str) -> Iterator[Finding]:
+    """Compare the values of lower_case_table_names."""
+    if source == cluster:
+        return
+    if cluster == "0":
+        text = "the source ignores the case of table names, unlike the cluster"
+        advice = (
+            "Migrate into a new cluster with --lower-case-table-names 1, "
+            "or check that applications and schema changes write table names as SHOW TABLES does."
+        )
+    else:
+        text = f"the cluster stores table names in lower case, but the source's lower_case_table_names is {source}"
+        advice = "Check that no application depends on the case of the names that the server lists."
+        if source == "0":
+            advice += " Until the cutover, use no names on the source that differ only in case."
+    yield Finding(text, advice, is_problem=False)
+
+
+def check_case_collisions(names: Iterable[tuple[str, ...]], inventory: Inventory) -> Iterator[Finding]:
+    """Report the source's names that are equal in lower case. Excluding one is no remedy, since filters ignore case."""
+    spellings = defaultdict(list)
+    for name in names:
+        spellings[tuple(map(lower_name, name))].append(name)
+    moved = {(name,) for name in inventory.databases} | {
+        (item.database, item.name) for item in (*inventory.tables, *inventory.programs)
+    }
+    for equal in spellings.values():
+        if len(equal) > 1 and not moved.isdisjoint(equal):
+            advice = "Rename one on the source, or migrate into a cluster with lower_case_table_names = 0."
+            yield Finding(f"{' and '.join(sorted(map('.'.join, equal)))} have the same name in the cluster", advice)
+
+
+def check_engine_version(source: str, cluster: str) -> Iterator[Finding]:
+    if "MariaDB" not in source and parse_version(cluster) < (8, 4) <= parse_version(source):
+        advice = "Applications may require 8.4. To change the cluster, run `aurora-mysql engine-version 8.4`."
+        yield Finding(f"the source is MySQL {source}, but the cluster has engine version 8.0", advice, is_problem=False)
 
 
 def _normalize_settings(variables: Mapping[str, str], system_zone: str) -> dict[str, str]:

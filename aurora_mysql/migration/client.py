@@ -110,6 +110,8 @@ class Client:
 
     def __init__(self, server: Server, *, timeout_s: float | None = None) -> None:
         self.server = server
+        #: How the other server spells the databases and tables that this one has in lower case, by their folded name.
+        self.spellings: dict[tuple[str, ...], str] = {}
         with self._translate_errors():
             # Unlike PyMySQL's local_infile option, the flag alone doesn't let a server ask for this machine's files.
             self._connection = self._connect(read_timeout=timeout_s, client_flag=CLIENT.LOCAL_FILES)
@@ -119,10 +121,13 @@ class Client:
         self.version = self.fetch_value("SELECT VERSION()")  # a proxy may put an older one into the greeting
         require_supported_version(server.label, self.version)
         self.is_mariadb = "MariaDB" in self.version
+        self.has_84_syntax = not self.is_mariadb and parse_version(self.version) >= (8, 4)
         self.run(SESSION_SETTINGS)
         self.run("SET max_statement_time = 0" if self.is_mariadb else "SET max_execution_time = 0")
         if not self.is_mariadb:
             self.run("SET information_schema_stats_expiry = 0")
+        if self.has_84_syntax:  # Existing tables may have such foreign keys.
+            self.run("SET restrict_fk_on_non_standard_key = OFF")
 
     def _connect(self, **options: Any) -> Any:
         server = self.server
@@ -181,6 +186,10 @@ class Client:
 
     def fetch_variables(self) -> dict[str, str]:
         return {name: value for name, value in self.run("SHOW GLOBAL VARIABLES")}
+
+    @cached_property
+    def ignores_case(self) -> bool:
+        return self.fetch_value("SELECT @@lower_case_table_names") != "0"
 
     @cached_property
     def system_zone(self) -> str | None:

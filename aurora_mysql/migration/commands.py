@@ -14,6 +14,7 @@ from aurora_mysql.migration import cutover, following, initial_copy
 from aurora_mysql.migration.accounts import WAY_BACK_USER
 from aurora_mysql.migration.client import Client, MigrationError, Server
 from aurora_mysql.migration.comparison import compare_servers
+from aurora_mysql.migration.inventory import adopt_spellings
 from aurora_mysql.migration.output import print_line
 from aurora_mysql.migration.replica_comparison import compare_with_source
 from aurora_mysql.migration.state import Phase, Selection, State, delete_state, is_state_locked, load_state, lock_state
@@ -108,6 +109,7 @@ def _continue_migration(options: argparse.Namespace, cluster: Client, set_passwo
     with _connect_source(options, state) as source:
         if options.action == "compare":
             return 0 if compare_servers(source, cluster, state, options.jobs) else 1
+        adopt_spellings(cluster, source)
         if options.action == "revert":
             cutover.revert(source, cluster, state, is_forced=options.force)
         else:

@@ -9,7 +9,7 @@ from aurora_mysql.migration.chunks import choose_chunks, compute_checksums, find
 from aurora_mysql.migration.client import Client, MigrationError
 from aurora_mysql.migration.definitions import compare_definitions
 from aurora_mysql.migration.following import catch_up, wait_for_position
-from aurora_mysql.migration.inventory import Inventory, Table, read_inventory, restrict_to_source
+from aurora_mysql.migration.inventory import Inventory, Table, adopt_spellings, read_inventory, restrict_to_source
 from aurora_mysql.migration.output import Progress, format_count, print_line
 from aurora_mysql.migration.snapshot import LOCK_WAIT_S, Snapshot, begin_snapshot
 from aurora_mysql.migration.state import Phase, State
@@ -25,6 +25,7 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
         raise MigrationError(f"one server must follow the other, but the migration's phase is '{state.phase}'")
     origin, replica = (source, cluster) if state.phase == Phase.FOLLOWING else (cluster, source)
     catch_up(origin, replica, CATCH_UP_S)
+    adopt_spellings(cluster, source)
     last_write = read_last_local_write(cluster)
     selection = restrict_to_source(source, state.selection)
     expected, actual = read_inventory(origin, selection), read_inventory(replica, selection)

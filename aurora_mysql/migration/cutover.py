@@ -9,9 +9,10 @@ from __future__ import annotations
 import math
 import secrets
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.errors import ER
 from aurora_mysql.migration import administrator, following, rds
 from aurora_mysql.migration.accounts import WAY_BACK_USER, copy_accounts, list_accounts
@@ -28,6 +29,7 @@ from aurora_mysql.migration.client import (
     quote_text,
 )
 from aurora_mysql.migration.inventory import (
+    adopt_spellings,
     list_databases,
     list_objects,
     read_inventory,
@@ -84,6 +86,8 @@ def cut_over(source: Client, cluster: Client, state: State, options: CutoverOpti
     began_s = time.monotonic()
     if state.phase != Phase.CUT_OVER:
         _check_readiness(source, state, options)
+        if options.way_back:
+            _require_same_names(source, cluster, state.selection)
         _check_comparison(cluster, state, options)
         check = rds.WriteCheck(source, state.selection, keeps_writable=options.keeps_writable) if is_rds else None
         if check:
@@ -140,6 +144,35 @@ def _check_readiness(source: Client, state: State, options: CutoverOptions) -> N
         )
 
 
+def _require_same_names(source: Client, cluster: Client, selection: Selection) -> None:
+    """Raise MigrationError if the source would not find its tables under the names in the cluster's binary log."""
+    if source.ignores_case or not cluster.ignores_case:
+        return
+    tables = map(".".join, list_objects(source, selection, "tables", "table_schema", "table_name"))
+    names = (*restrict_to_source(source, selection).databases, *tables)
+    if name := next((name for name in names if name != lower_name(name)), None):
+        raise MigrationError(
+            f"the source can't follow, because the cluster has names such as {name} in lower case: "
+            "run the command without --way-back"
+        )
+
+
+def _check_way_back(source: Client, cluster: Client) -> Iterator[Finding]:
+    """Warn about the later changes in the cluster that would stop the source."""
+    if f"{cluster.server.user}@%" not in list_accounts(source):
+        advice = "Change views, stored programs and grants with a copied account, or they won't work on the source."
+        yield Finding(f"the source has no account {cluster.server.user}", advice, is_problem=False)
+    plugins = source.run("SELECT plugin_name FROM information_schema.plugins WHERE plugin_status = 'ACTIVE'")
+    if ["mysql_native_password"] not in plugins:
+        advice = "Create and alter accounts with that plugin only after SET sql_log_bin = 0."
+        yield Finding("the source has not enabled mysql_native_password", advice, is_problem=False)
+    if cluster.ignores_case and not source.ignores_case:
+        advice = "Write the names of databases and tables in lower case in schema changes and grants."
+        yield Finding("the source's table names are case-sensitive, unlike the cluster's", advice, is_problem=False)
+    if cluster.has_84_syntax and not source.has_84_syntax:
+        yield Finding("the source can't read tagged GTIDs", "Set no tag with gtid_next.", is_problem=False)
+
+
 def _check_comparison(cluster: Client, state: State, options: CutoverOptions) -> None:
     if state.is_compared and read_last_local_write(cluster) != state.compared_write:
         if not options.is_forced:
@@ -149,9 +182,7 @@ def _check_comparison(cluster: Client, state: State, options: CutoverOptions) ->
 
 def _prepare_way_back(source: Client, cluster: Client, address: tuple[str, int]) -> Server:
     """Turn on the cluster's binary log, and return a login with which the source can read it."""
-    if f"{cluster.server.user}@%" not in list_accounts(source):
-        advice = "Change views, stored programs and grants with a copied account, or they won't work on the source."
-        print_findings([Finding(f"the source has no account {cluster.server.user}", advice, is_problem=False)])
+    print_findings(_check_way_back(source, cluster))
     password = secrets.token_urlsafe(21)
     plugin = "mysql_native_password" if source.is_mariadb else "caching_sha2_password"
     with cluster.skip_binary_log():
@@ -210,6 +241,7 @@ def _switch(
     following.wait_for_position(cluster, position, deadline_s - time.monotonic())
     cluster.run("STOP REPLICA")
     _check_comparison(cluster, state, options)
+    adopt_spellings(cluster, source)
     for statement in _build_counter_statements(source, cluster, state.selection):
         cluster.run(statement)
         state.compared_write = read_last_local_write(cluster)  # if the cutover is undone, the comparison still holds

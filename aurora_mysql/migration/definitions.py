@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from aurora_mysql.catalog.collations.mariadb import find_nearest
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.migration.client import Client, StatementError, quote_name
 from aurora_mysql.migration.definition_text import (
     FOREIGN_KEY_LINE,
@@ -85,12 +86,24 @@ def _list_pairs(theirs: Inventory, ours: Inventory) -> Iterator[tuple[str, Table
 
 def normalize_tables(cluster: Client, theirs: Table, ours: Table) -> tuple[list[str], list[str]]:
     """Return the parts of both definitions, in forms that are equal if the definitions are."""
+    if cluster.ignores_case:
+        theirs = _fold_foreign_keys(theirs)
+        ours = _fold_foreign_keys(ours)
     their_parts, our_parts = split_table(theirs.definition), split_table(ours.definition)
     if their_parts != our_parts:
         their_parts = split_table(_reprint_table(cluster, theirs))
     if their_parts != our_parts:
         our_parts = split_table(_reprint_table(cluster, ours))
     return their_parts, our_parts
+
+
+def _fold_foreign_keys(table: Table) -> Table:
+    """Put all names of foreign keys into lower case. A generated name of a key starts with that of its table."""
+
+    def fold_line(line: re.Match[str]) -> str:
+        return re.sub(_NAME, lambda name: lower_name(name[0]), line[0])
+
+    return replace(table, definition=FOREIGN_KEY_LINE.sub(fold_line, table.definition))
 
 
 def _describe_parts(theirs: list[str], ours: list[str]) -> list[str]:
@@ -105,7 +118,7 @@ def _reprint_table(cluster: Client, table: Table) -> str:
     # The scratch table must not become the child of a real one.
     foreign_keys = "".join(FOREIGN_KEY_LINE.findall(table.definition))
     definition = FOREIGN_KEY_LINE.sub("", convert_table(table))
-    definition = definition.replace(quote_name(table.name), _quote_scratch("TABLE"), 1)
+    definition = re.sub(_NAME, _quote_scratch("TABLE"), definition, count=1)
     with cluster.skip_binary_log():
         _drop_scratch(cluster, "TABLE")
         try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.migration.client import Client
 from aurora_mysql.migration.definition_text import tokenize_program
 from aurora_mysql.migration.inventory import Inventory, Program, list_databases, list_objects, read_programs
@@ -53,6 +54,11 @@ def check_dependencies(source: Client, cluster: Client, inventory: Inventory, st
     for program in programs:
         user = program.database, program.name
         dependencies += [Dependency(program.kind.lower(), user, name) for name in sorted(find_used_names(program))]
+    if source.ignores_case:
+        stored = {tuple(map(lower_name, name)): name for name in existing}
+        dependencies = [
+            replace(item, needed=stored.get(tuple(map(lower_name, item.needed)), item.needed)) for item in dependencies
+        ]
     crossing = (item for item in dependencies if item.needed in existing)
     return [*check_exclusions(selection.excluded, existing), *report_dependencies(crossing, moved, local)]
 

@@ -10,12 +10,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from aurora_mysql.errors import ER
 from aurora_mysql.migration.client import (
     Client,
     MigrationError,
     Server,
-    StatementError,
     quote_list,
     quote_name,
     quote_text,
@@ -45,12 +43,7 @@ class Position:
 
 
 def read_log_status(client: Client) -> dict[str, str]:
-    try:
-        return client.fetch_record("SHOW MASTER STATUS")
-    except StatementError as error:
-        if error.errno != ER.PARSE_ERROR:
-            raise
-        return client.fetch_record("SHOW BINARY LOG STATUS")  # its name since MySQL 8.4
+    return client.fetch_record("SHOW BINARY LOG STATUS" if client.has_84_syntax else "SHOW MASTER STATUS")
 
 
 def read_position(client: Client) -> Position:

@@ -12,7 +12,15 @@ from aurora_mysql.migration.accounts import copy_accounts, drop_accounts, list_a
 from aurora_mysql.migration.client import Client, MigrationError, Server, TransientError, quote_name
 from aurora_mysql.migration.definitions import record_copied_definitions
 from aurora_mysql.migration.dependencies import check_dependencies
-from aurora_mysql.migration.inventory import Inventory, list_databases, read_inventory, read_tables, restrict_to_source
+from aurora_mysql.migration.inventory import (
+    Inventory,
+    adopt_spellings,
+    list_databases,
+    list_names,
+    read_inventory,
+    read_tables,
+    restrict_to_source,
+)
 from aurora_mysql.migration.output import Finding, Progress, format_count, print_findings, print_line
 from aurora_mysql.migration.snapshot import Snapshot
 from aurora_mysql.migration.state import Phase, Selection, State, delete_state, load_state, lock_state
@@ -136,12 +144,15 @@ def _prepare_cluster(source: Client, cluster: Client, state: State) -> Inventory
     grants = [grant for (grant,) in source.run("SHOW GRANTS")]
     _report(list(checks.check_privileges(grants, source.fetch_value("SELECT CURRENT_USER()"), source.is_mariadb)))
     inventory = read_inventory(source, state.selection)
+    adopt_spellings(cluster, source)
     counts = Counter(["database"] * len(inventory.databases))
     counts.update(item.kind.lower() for item in (*inventory.tables, *inventory.programs))
     size = f"about {sum(table.size_bytes for table in inventory.tables) / 1e6:,.0f} MB"
     print_line("found " + ", ".join([*(format_count(count, kind) for kind, count in counts.items()), size]))
     findings = _check_source(source, cluster, inventory) + check_dependencies(source, cluster, inventory, state)
     clashes = _check_names(cluster, inventory, state)
+    if cluster.ignores_case:
+        clashes += checks.check_case_collisions(list_names(source), inventory)
     try:
         _report([*findings, *(clashes or _create_definitions(source, cluster, inventory, state))])
     except MigrationError:
@@ -159,6 +170,7 @@ def _check_source(source: Client, cluster: Client, inventory: Inventory) -> list
         *(checks.check_rds(rds.read_retention_hours(source)) if is_rds else ()),
         *checks.check_log_filters(following.read_log_status(source), inventory.databases),
         *checks.check_settings(variables, cluster.fetch_variables(), source.system_zone),
+        *checks.check_engine_version(source.version, cluster.version),
         *checks.check_tables(inventory),
         *(
             Finding(f"function {name} is not copied", advice, False)

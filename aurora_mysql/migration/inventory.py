@@ -7,6 +7,7 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.migration.client import Client, StatementError, quote_list, quote_name
 from aurora_mysql.migration.state import STATE_DATABASE, Selection
 
@@ -94,7 +95,20 @@ def compute_digest(definition: str) -> str:
 
 def list_databases(client: Client) -> dict[str, str]:
     rows = client.run("SELECT schema_name, default_collation_name FROM information_schema.schemata")
-    return {name: collation for name, collation in sorted(rows) if name not in SYSTEM_DATABASES}
+    named = sorted((client.spellings.get((name,), name), collation) for name, collation in rows)
+    return {name: collation for name, collation in named if name not in SYSTEM_DATABASES}
+
+
+def list_names(client: Client) -> list[tuple[str, ...]]:
+    """Return the names of all databases, and the qualified names of all tables and views."""
+    tables = list_objects(client, Selection([], [], False), "tables", "table_schema", "table_name")
+    return [*((name,) for name in list_databases(client)), *map(tuple, tables)]
+
+
+def adopt_spellings(cluster: Client, source: Client) -> None:
+    """Make this module list the cluster's names as the source spells them, if the cluster ignores their case."""
+    if cluster.ignores_case:
+        cluster.spellings = {tuple(map(lower_name, name)): name[-1] for name in list_names(source)}
 
 
 def restrict_to_source(source: Client, selection: Selection) -> Selection:
@@ -110,6 +124,12 @@ def list_objects(
     condition = f"IN {quote_list(chosen)}" if chosen else f"NOT IN {quote_list(SYSTEM_DATABASES)}"
     source = f"information_schema.{view} WHERE {database_column} {condition}"
     rows = client.run(f"SELECT {database_column}, {columns} FROM {source} ORDER BY {order}")
+    if client.ignores_case:
+        spellings = client.spellings | {(lower_name(name),): name for name in chosen}
+        for row in rows:
+            if columns.startswith("table_name"):
+                row[1] = spellings.get((row[0], row[1]), row[1])
+            row[0] = spellings.get((row[0],), row[0])
     # MariaDB ignores the case of names in the condition.
     return [row for row in rows if (not chosen or row[0] in chosen) and ".".join(row[:2]) not in selection.excluded]
 

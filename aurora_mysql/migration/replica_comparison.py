@@ -7,7 +7,7 @@ from dataclasses import replace
 from aurora_mysql.migration.client import Client, MigrationError, Server
 from aurora_mysql.migration.comparison import CATCH_UP_S, compare_rows, list_missing
 from aurora_mysql.migration.following import catch_up, read_replica_status
-from aurora_mysql.migration.inventory import read_inventory
+from aurora_mysql.migration.inventory import adopt_spellings, read_inventory
 from aurora_mysql.migration.output import print_line
 from aurora_mysql.migration.state import Selection
 
@@ -23,6 +23,7 @@ def compare_with_source(server: Server, selection: Selection, jobs: int) -> bool
         source = replace(server, label="the source", host=status["Source_Host"], port=int(status["Source_Port"]))
         with Client(source) as origin:
             catch_up(origin, replica, CATCH_UP_S)
+            adopt_spellings(replica, origin)
             expected, actual = read_inventory(origin, selection), read_inventory(replica, selection)
             for line in list_missing(actual, expected, origin):
                 print_line(f"not compared: {line}")

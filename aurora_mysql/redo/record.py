@@ -117,3 +117,5 @@ class Commit:
     size_bytes: int = field(default=0, compare=False)
     #: The number of GTIDs that the commit needs, or None if its rows decide. This field is not stored.
     gtid_count: int | None = field(default=None, compare=False)
+    #: The tag of those GTIDs. It is stored only among `counters`.
+    gtid_tag: str = field(default="", compare=False)

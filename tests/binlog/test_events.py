@@ -27,7 +27,7 @@ def test_encoded_events_are_what_mysql_writes():
     description, previous, gtid, _, _, _, xid, *_, rotate = decoded = decode_all(stream)
     major, minor, patch = map(int, description.server_version.split("."))
     version, start = major * 10000 + minor * 100 + patch, previous.header.end_position
-    log = EventWriter(pack_uuid(gtid.source), version, (start, gtid.number), (0, gtid.number), BEGIN, COMMIT)
+    log = EventWriter(pack_uuid(gtid.source), version, (start, gtid.number), (0, 0), BEGIN, COMMIT)
     others = [(data[4], data[19:-4], int.from_bytes(data[17:19], "little")) for data in stream[3:7]]
     log.add_transaction(others, gtid.header.timestamp_s * 10**6, gtid.header.server_id, gtid.commit_time_us, False)
     assert log.take_chunks(True)[0][2].startswith(stream[2]) and log.offset == xid.header.end_position

@@ -86,7 +86,7 @@ PROGRAMS = """
     GRANT clerk TO app;
     CREATE USER admin IDENTIFIED BY 'other', admin@'127.0.0.1' IDENTIFIED BY 'other';
 """
-SYSTEM_ZONES = {"mysql": "Asia/Tokyo", "mariadb": "Europe/Berlin", "newest": "America/Chicago"}
+SYSTEM_ZONES = {"mysql": "Asia/Tokyo", "mysql84": "UTC", "mariadb": "Europe/Berlin", "newest": "America/Chicago"}
 EVENT_TIMES = "SELECT CONVERT_TZ(starts, time_zone, '+00:00') FROM information_schema.events ORDER BY 1"
 ENABLED_EVENTS = "SELECT event_name FROM information_schema.events WHERE status = 'ENABLED'"
 
@@ -189,7 +189,13 @@ def pair(request: Any, cluster: Cluster, get_source: Any, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize(
-    "pair", [*KINDS, pytest.param("mysql --gtid-mode=OFF --server-id=1", marks=pytest.mark.exhaustive)], indirect=True
+    "pair",
+    [
+        *KINDS,
+        pytest.param("mysql84", marks=pytest.mark.exhaustive),
+        pytest.param("mysql --gtid-mode=OFF --server-id=1", marks=pytest.mark.exhaustive),
+    ],
+    indirect=True,
 )
 def test_everything_moves_under_load_and_comes_back(pair: Pair) -> None:
     source, cluster = pair.source, pair.cluster

@@ -8,13 +8,14 @@ import zstandard
 from aurora_mysql.binlog import events
 from aurora_mysql.binlog.decoder import EventDecoder
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, Catalog, Column, ColumnType, Index, IndexPart, Table
+from aurora_mysql.engine.gtid_tags import TagSlot
 from aurora_mysql.redo.codec import decode_body, encode_commit
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange, diff_rows
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.replication.source.encoder import LogEncoder
-from aurora_mysql.replication.source.layout import Progress, define_state_table
+from aurora_mysql.replication.source.layout import LogFile, Progress, define_state_table, omit_defaults
 from aurora_mysql.replication.source.messages import Batch, LogOptions, RedoRecord
-from tests.support.row_events import encode_commit_events, list_transactions
+from tests.support.row_events import encode_commit_events, list_transactions, split_events
 
 COLUMNS = tuple(Column(name, ColumnType("int")) for name in ("id", "a", "b"))
 INDEXES = tuple(Index(name, (IndexPart(c.name),), True) for name, c in zip(("PRIMARY", "a", "b"), COLUMNS, strict=True))
@@ -66,7 +67,7 @@ def test_the_gtids_of_failed_commits_become_empty_transactions():
         position = decoded[-1].header.end_position
     kinds = [event.number if isinstance(event, events.Gtid) else type(event).__name__ for event in decoded[2:]]
     assert kinds == [1, "Query", "Query", 2, "Query", "Query", 3, "Query", "Ignored", "Ignored", "Rows", "Xid"]
-    assert outputs[-1].progress[1:] == (7, 4, 1, len(data))
+    assert outputs[-1].progress[1:] == (7, 4, 1, len(data), ())
 
 
 def test_a_stored_value_that_mysql_cannot_hold_becomes_an_incident_and_the_log_continues(tmp_path):
@@ -92,3 +93,28 @@ def test_each_transaction_of_a_group_has_its_own_gtid():
         [((2, 5, 2), (2, 2, 2))],
         [((3, 3, 3), None)],
     ]
+
+
+def test_each_tag_has_its_own_numbers_and_a_new_encoder_continues_them():
+    catalog = Catalog(tables={("d", "t"): TABLE, BINLOG_STATE_KEY: define_state_table(2)}, major_version="8.4")
+    outputs = []
+    options = LogOptions(1, False, 1 << 20)
+    progress = Progress("11111111-2222-3333-4444-555555555555", 0, 1, 0, 0)
+    LogEncoder(catalog, progress, None, outputs.append).encode(Batch([], options, rotates=True))
+    # The commits of a:2 and of the tag in slot 1 have failed.
+    slots = TagSlot(0, "a", 2), None, TagSlot(2, "b" * 32, 2), TagSlot(0, "a", 4)
+    for lsn, slot in enumerate(slots, 1):
+        counters = {2: 2} if slot is None else slot.to_counters()
+        (payload,) = encode_commit(Commit(changes=[TableChange(1, [(1, 2, 3)], (), RowsBefore())], counters=counters))
+        encoder = LogEncoder(catalog, outputs[-1].progress, outputs[0].new_files[0], outputs.append)
+        encoder.encode(Batch([RedoRecord(lsn, 1, True, payload)], options))
+    data = b"".join(zstandard.decompress(chunk.data) for output in outputs for chunk in output.chunks)
+    decoder = EventDecoder()
+    decoded = [event for raw in split_events(data[events.FIRST_POSITION :]) for event in decoder.decode(raw)]
+    gtids = [(one.source[37:], one.number, one.sequence_number) for one in decoded if isinstance(one, events.Gtid)]
+    assert gtids == [("a", 1, 1), ("", 1, 2), ("b" * 32, 1, 3), ("a", 2, 4), ("a", 3, 5)]
+
+
+def test_a_log_of_engine_version_80_has_only_the_fields_that_earlier_releases_know():
+    for kind, fields in ((Progress, ("id", 1, 2, 3, 4)), (LogFile, (1, 2, 3, 4))):
+        assert omit_defaults(kind(*fields)) == kind(*fields).__reduce_ex__(5)[1] == fields

@@ -22,7 +22,7 @@ def split_events(data):
 
 def encode_commit_events(tables, commit, gtids=1):
     """Return the events of a commit that has `gtids` transactions, each with its header."""
-    log = EventWriter(bytes(16), 80033, (0, 1), (0, 1), BEGIN, COMMIT)
+    log = EventWriter(bytes(16), 80033, (0, 1), (0, 0), BEGIN, COMMIT)
     named = {(table.database, table.name): table for table in tables}
     catalog = Catalog(tables={**named, BINLOG_STATE_KEY: define_state_table(STATE_ID)})
     TransactionWriter(catalog, log).add(replace(commit, counters={STATE_ID: 1 + gtids}), 1, full_metadata=False)

@@ -15,6 +15,7 @@ from aurora_mysql.binlog.events import Query, XaId
 from aurora_mysql.binlog.source_rules import RowsMode, decode_removal_rules, decode_rules
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import escalate_locks
@@ -28,6 +29,7 @@ from aurora_mysql.replication.replica.logged_statement import build_variables, d
 from aurora_mysql.replication.replica.messages import Images, Part, RowChanges, Savepoint, TableName
 from aurora_mysql.replication.replica.own_rules import is_own_key
 from aurora_mysql.replication.replica.progress import advance
+from aurora_mysql.replication.replica.renames import quote_table
 from aurora_mysql.replication.replica.state_table import StateTable
 from aurora_mysql.replication.replica.table_applier import Searches, TableApplier
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -65,6 +67,8 @@ class Applier:
     def __init__(self, executor: Executor, ctx: SessionContext, store: StateTable) -> None:
         self._executor, self._engine, self._ctx, self._store = executor, executor.engine, ctx, store
         self._tables: dict[TableName, TableApplier] = {}
+        #: The source's name for each folded name, since its last statement.
+        self._spellings: dict[str, str] = {}
         self._tx: Transaction | None = None
         self._searches: Searches = {}
         self._savepoints: dict[bytes, Mark] = {}
@@ -81,7 +85,7 @@ class Applier:
     def open_table(self, name: TableName) -> Table | Literal[False] | None:
         """Answer a `TableRequest`."""
         filters = self._store.state.filters
-        local_name = rewrite_database(filters, name[0]), name[1]
+        local_name = self._find_local_name(*name)
         if not includes_table(filters, local_name):
             return False
         table = self._engine.catalog.table(*local_name)
@@ -89,9 +93,22 @@ class Applier:
             if self._tables[name].table is not table:  # The receiver may hold rows for the old definition.
                 raise StalePlanError("a replicated table was changed locally")
         elif table is not None:
+            self._refuse_second_spelling(name)
             plan_ctx = make_runtime_context(self._executor.services, self._ctx)
             self._tables[name] = TableApplier(table, plan_ctx, self._searches)
         return table
+
+    def _find_local_name(self, database: str, table: str = "") -> TableName:
+        catalog = self._engine.catalog
+        return rewrite_database(self._store.state.filters, fold_name(database, catalog)), fold_name(table, catalog)
+
+    def _refuse_second_spelling(self, name: TableName) -> None:
+        """Raise 13117 if the rows of two tables would be mixed, because their names differ only in case."""
+        spelling = quote_table(name)
+        other = self._spellings.setdefault(fold_name(spelling, self._engine.catalog), spelling)
+        if other != spelling:
+            reason = f"the source has both {other} and {spelling}, but lower_case_table_names is 1 here"
+            raise mysql_error(ER.REPLICA_FATAL_ERROR, reason)
 
     async def roll_back(self) -> None:
         tx, self._tx, self._has_defined_table = self._tx, None, False
@@ -248,6 +265,7 @@ class Applier:
 
     async def _apply_statement(self, tx: Transaction, part: Part, event: Query) -> None:
         self._tables.clear()
+        self._spellings.clear()
         if event.settings.is_uncommitted_alter:
             return
         ctx, filters, variables = self._ctx, self._store.state.filters, build_variables(event)
@@ -255,7 +273,7 @@ class Applier:
         try:
             self._engine.xa.share_locks(None)  # A schema change could lose the rows of a prepared transaction.
             ctx.replace_variables({**variables, "transaction_read_only": False})
-            ctx.database = rewrite_database(filters, event.database)
+            ctx.database = self._find_local_name(event.database)[0]
             mode, catalog = ctx.settings.sql_mode, self._engine.catalog
             if statements := await asyncio.to_thread(select_statements, sql, event, mode, filters, catalog):
                 if event.errno:
@@ -278,7 +296,7 @@ class Applier:
         if (removal := decode_removal_rules(event.sql)) is None:
             return
         name, rules = removal
-        parent = rewrite_database(self._store.state.filters, event.database), name
+        parent = self._find_local_name(event.database, name)
         for child, key in self._engine.catalog.referencing.get(parent, ()):
             if (child.database, child.name) == parent or not is_own_key(child, key, rules.fingerprints):
                 continue

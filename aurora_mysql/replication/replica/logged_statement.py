@@ -15,7 +15,9 @@ from aurora_mysql.binlog.query_settings import (
 from aurora_mysql.catalog.collations.charsets import CHARSETS, Collation, get_collation
 from aurora_mysql.catalog.collations.mariadb import NEAREST_BY_ID
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.replication.portable_sql import restore_original
 from aurora_mysql.replication.replica.filters import rewrite_database
 from aurora_mysql.replication.replica.statement_scope import StatementScope
 from aurora_mysql.sql.context.replica_control import Filters
@@ -74,7 +76,7 @@ def decode_sql(event: Query, charset: str) -> str:
 
 def select_statements(sql: str, event: Query, mode: SqlMode, filters: Filters, catalog: Catalog) -> list[Statement]:
     """Return the statements to run for `event`, whose text is `sql`. All but the last may be repeated."""
-    statements = split_in_mode(sql, mode)
+    statements = split_in_mode(restore_original(sql), mode, catalog.engine_version)
     if not statements:
         return []
     if len(statements) > 1:
@@ -83,7 +85,8 @@ def select_statements(sql: str, event: Query, mode: SqlMode, filters: Filters, c
     if not is_parsed_in_mode(statement):
         mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # Splitting has escaped the backslashes.
     cur = TokenCursor.from_sql(statement.text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
-    texts = StatementScope(cur, rewrite_database(filters, event.database), filters, catalog).select_sql()
+    database = rewrite_database(filters, fold_name(event.database, catalog))
+    texts = StatementScope(cur, database, filters, catalog).select_sql()
     if texts == [statement.text]:
         texts = [_adapt_sql(statement.text, cur.tokens, event.settings)]
     return [statement if text == statement.text else split_in_mode(text, mode)[0] for text in texts]

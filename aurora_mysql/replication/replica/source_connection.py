@@ -14,7 +14,7 @@ from typing import Any, cast
 import pymysql
 
 from aurora_mysql.binlog import commands
-from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition
+from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition, supports_tags
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.messages import Connected, Request
 from aurora_mysql.sql.context.replica_control import SourceSettings
@@ -107,6 +107,9 @@ class SourceConnection:
         self._client._read_packet()
         if source.auto_position and not self._is_mariadb:
             gtids = GtidSet.parse(f"{position.gtids},{request.executed_gtids}")
+            # An older source can't parse tags, and has none. A proxy may put an older version into the greeting.
+            if not supports_tags(self._query("SELECT VERSION()")[0]):
+                gtids = GtidSet(interval for interval in gtids if ":" not in interval[0])
             send(commands.COM_BINLOG_DUMP_GTID, commands.GtidDump(request.server_id, gtids).encode())
         else:
             dump = commands.PositionDump(request.server_id, position.file, position.offset)

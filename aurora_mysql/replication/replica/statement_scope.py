@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.catalog.trigger_names import find_trigger
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.replication.replica.filters import includes_accounts, includes_table
@@ -73,7 +74,7 @@ class StatementScope:
             return self._select_account_statement()
         if kind in _DATABASES:
             has_name = verb != "ALTER" or not cur.peek_any("CHARSET", "ENCRYPTION")
-            return self._select_for(((has_name and cur.accept_ident()) or self._database, ""))
+            return self._select_for((self._fold((has_name and cur.accept_ident()) or self._database), ""))
         if (verb, kind) == ("ALTER", "EVENT"):
             return self._select_event_change()
         if kind in _PROGRAMS:
@@ -94,7 +95,7 @@ class StatementScope:
         return sql
 
     def _select_trigger(self, verb: str) -> list[str]:
-        database, name = self._read_name()
+        database, name = self._read_program_name()
         if verb == "CREATE":
             self._skip_to("ON")
             return self._select_for((database, self._read_name()[1]))
@@ -133,7 +134,7 @@ class StatementScope:
 
     def _select_event_change(self) -> list[str]:
         cur = self._cur
-        old = new = self._read_name()
+        old = new = self._read_program_name()
         if self._skip_to("RENAME", "DO") == "RENAME" and cur.accept_word("TO"):
             new = self._read_name()
         if self._includes((old[0], "")) and not self._includes((new[0], "")):
@@ -151,9 +152,16 @@ class StatementScope:
         is_only = verb in ("INSERT", "REPLACE") or cur.at_end or cur.peek_any("SET", "WHERE", "ORDER", "LIMIT")
         return name if is_only else None
 
+    def _fold(self, name: str) -> str:
+        return fold_name(name, self._catalog)
+
     def _read_name(self) -> TableName:
+        database, name = self._read_program_name()
+        return database, self._fold(name)
+
+    def _read_program_name(self) -> TableName:
         first = self._cur.expect_ident_or_keyword()  # The source may reserve fewer words.
-        return (first, self._cur.expect_ident()) if self._cur.accept_op(".") else (self._database, first)
+        return (self._fold(first), self._cur.expect_ident()) if self._cur.accept_op(".") else (self._database, first)
 
     def _skip_to(self, *words: str) -> str | None:
         """Move past the next of `words` and return it, or return None at the end."""

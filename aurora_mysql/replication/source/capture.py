@@ -9,6 +9,7 @@ from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.gtid_tags import SLOT_COUNT_ID, TagSlot, read_slots
 from aurora_mysql.engine.schema_draft import CommittingDraft
 from aurora_mysql.redo.codec import encode_commit
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
@@ -16,6 +17,7 @@ from aurora_mysql.replication.source.layout import ANNOTATION_ROW, HISTORY_ROW, 
 from aurora_mysql.replication.source.messages import RedoRecord
 from aurora_mysql.replication.source.statement_text import describe_schema_change
 from aurora_mysql.replication.source.unlogged import list_unlogged_rows
+from aurora_mysql.sql.context.gtid_next import get_session_tag
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 
@@ -28,18 +30,21 @@ class CommitCapture:
     """Implements the commit log's `BinlogHooks`.
 
     A logged commit carries the next GTID as the counter of the state table, so every instance knows it. A commit that
-    fails leaves a gap in the numbers, which the encoder fills with empty transactions.
+    fails leaves a gap in the numbers, which the encoder fills with empty transactions. A tagged commit carries the
+    counters of its tag instead.
     """
 
     def __init__(self, engine: Engine, state_table: Table, wakeup: asyncio.Event) -> None:
         self._engine, self.table_id, self._wakeup = engine, state_table.id, wakeup
         self._next_gtid = engine.auto_increment.peek(state_table)
+        self._slots = {slot.tag: slot for slot in read_slots(engine.auto_increment.counters.get)}
         self._records: list[RedoRecord] | None = None
         self._queued_bytes = 0
 
     def annotate(self, commit: Commit, ctx: ClientSession) -> None:
         if not isinstance(ctx, SessionContext):
             return
+        commit.gtid_tag = get_session_tag(ctx, self._engine.catalog)
         annotation, rows = None, list_unlogged_rows(commit, ctx, self._engine.catalog)
         if not ctx.variables.get("sql_log_bin", True):
             commit.gtid_count = 0
@@ -67,9 +72,16 @@ class CommitCapture:
 
     def assign_gtids(self, commit: Commit) -> None:
         count = self._has_user_rows(commit) if commit.gtid_count is None else commit.gtid_count
-        if count:
+        if count and commit.gtid_tag:
+            commit.counters.update(self._advance_tag(commit.gtid_tag, count).to_counters())
+        elif count:
             self._next_gtid += count
             commit.counters[self.table_id] = self._next_gtid
+
+    def _advance_tag(self, tag: str, count: int) -> TagSlot:
+        old = self._slots.get(tag) or TagSlot(max((used.slot + 1 for used in self._slots.values()), default=0), tag, 1)
+        self._slots[tag] = old._replace(next_number=old.next_number + count)
+        return self._slots[tag]
 
     def _has_user_rows(self, commit: Commit) -> bool:
         catalog = self._engine.catalog
@@ -82,7 +94,7 @@ class CommitCapture:
     def add_durable(self, items: Sequence[InFlight]) -> None:
         for item in items:
             commit = item.commit
-            if self.table_id not in commit.counters and commit.schema is None:
+            if self.table_id not in commit.counters and SLOT_COUNT_ID not in commit.counters and commit.schema is None:
                 continue
             self._wakeup.set()
             if self._records is None or type(item.parts) is SpilledRecords:

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import math
 import time
+from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 
 from aurora_mysql.binlog.commands import COM_BINLOG_DUMP, DUMP_NON_BLOCKING, GtidDump, PositionDump
+from aurora_mysql.binlog.decoder import decode_gtid
 from aurora_mysql.binlog.encoder import encode_format_description, encode_heartbeat, encode_rotate, frame_event
 from aurora_mysql.binlog.events import (
     ARTIFICIAL,
     CHECKSUM_BYTES,
+    COMMIT_TIME_BYTES,
     FIRST_POSITION,
     GTID_FIELDS,
     HEADER,
@@ -21,10 +24,11 @@ from aurora_mysql.binlog.events import (
 )
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.wire import BinlogError
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.replication.source.file_reader import FileReader, UnreadableError
-from aurora_mysql.replication.source.layout import LogFile, format_gtids
+from aurora_mysql.replication.source.layout import LogFile
 from aurora_mysql.replication.source.store import LogStore
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -34,6 +38,8 @@ from aurora_mysql.sql.udf.numeric import leading_number
 MAX_COMMAND_BYTES = 256 << 10
 _MIN_HEARTBEAT_S = 0.001
 _TYPE_OFFSET = 4
+_MAY_HAVE_STATEMENTS = 1
+_LOGICAL_CLOCK = 2
 _FILE_EVENTS = frozenset((EventType.FORMAT_DESCRIPTION, EventType.PREVIOUS_GTIDS, EventType.ROTATE))
 
 
@@ -57,7 +63,6 @@ class Dump:
         self._request = _decode_request(command)
         self._uuid, self._server_id = store.state.progress.cluster_id, variables.global_value("server_id")
         self._is_anonymous = variables.global_value("gtid_mode") == "OFF"
-        self._server_version = variables.global_value("version")
         self._heartbeat_s = _get_heartbeat_s(ctx)
         #: The GTIDs that the client has, and whether the current transaction is one of them.
         self._known = self._request.gtids if isinstance(self._request, GtidDump) else None
@@ -110,16 +115,19 @@ class Dump:
         state, intervals = self._store.state, known.get_intervals(self._uuid)
         if self._is_anonymous:
             raise UnreadableError("The source has GTID_MODE = OFF, so a replica can't use auto-positioning")
-        if intervals and intervals[-1][1] >= state.progress.next_gtid:
+        if any(source.startswith(self._uuid) for source, _, _ in known.subtract(state.progress.gtids)):
             raise UnreadableError("Replica has more GTIDs than the source has, using the source's SERVER_UUID")
         first = intervals[0][1] + 1 if intervals and intervals[0][0] == 1 else 1
-        file = next((file for file in reversed(state.files) if file.first_gtid <= first), None)
-        if file is None:
-            missing = GtidSet.parse(format_gtids(self._uuid, state.files[0].first_gtid)).subtract(known)
+        later = bisect_left(state.files, True, key=lambda file: not state.list_gtids_before(file).is_subset(known))
+        if not later:
+            missing = state.list_gtids_before(state.files[0]).subtract(known)
             raise UnreadableError(
                 "Cannot replicate because the source purged required binary logs. Load the replica again from a dump. "
                 f"The missing transactions are '{str(missing)[:200]}'"
             )
+        file = state.files[later - 1]
+        if any(source != self._uuid for source, _, _ in state.progress.gtids.subtract(known)):
+            return FileReader(self._store, file)  # chunks record only the untagged numbers
         position = await self._store.find_offset_before(first) - file.start_offset
         return FileReader(self._store, file, max(min(position, state.get_size(file)), FIRST_POSITION))
 
@@ -133,7 +141,8 @@ class Dump:
             async with aclosing(FileReader(self._store, file).read()) as chunks:
                 description, previous_gtids, *_ = await anext(chunks)
             return [self._build_rotate(file, FIRST_POSITION, checksum=checksum), description, previous_gtids]
-        body, time_s = encode_format_description(self._server_version), file.created_us // 1_000_000
+        body = encode_format_description(ENGINE_VERSIONS[file.major_version].server_version)
+        time_s = file.created_us // 1_000_000
         description = frame_event(EventType.FORMAT_DESCRIPTION, body, time_s, self._server_id, 0)
         return [self._build_rotate(file, position, checksum=checksum), description]
 
@@ -145,6 +154,9 @@ class Dump:
         for event in events:
             if event[_TYPE_OFFSET] == EventType.GTID:
                 self._is_skipping = self._known.contains(self._uuid, GTID_FIELDS.unpack_from(event, HEADER_BYTES)[2])
+            elif event[_TYPE_OFFSET] == EventType.TAGGED_GTID:
+                gtid = decode_gtid(event)
+                self._is_skipping = self._known.contains(str(gtid.source), gtid.number)
             if self._is_skipping and event[_TYPE_OFFSET] not in _FILE_EVENTS:
                 self._has_skipped = True
                 continue
@@ -184,9 +196,16 @@ def _get_heartbeat_s(ctx: SessionContext) -> float:
 
 def _make_anonymous(event: bytes) -> bytes:
     """Replace a GTID event with an anonymous one, which has the same size. Return other events unchanged."""
-    if event[_TYPE_OFFSET] != EventType.GTID:
+    if event[_TYPE_OFFSET] not in (EventType.GTID, EventType.TAGGED_GTID):
         return event
     header = Header._make(HEADER.unpack_from(event))
-    flags, _, _, *clock = GTID_FIELDS.unpack_from(event, HEADER_BYTES)
-    body = GTID_FIELDS.pack(flags, b"", 0, *clock) + event[HEADER_BYTES + GTID_FIELDS.size : -CHECKSUM_BYTES]
+    if header.type == EventType.GTID:
+        flags, _, _, *clock = GTID_FIELDS.unpack_from(event, HEADER_BYTES)
+        body = GTID_FIELDS.pack(flags, b"", 0, *clock) + event[HEADER_BYTES + GTID_FIELDS.size : -CHECKSUM_BYTES]
+    else:
+        gtid = decode_gtid(event)
+        body = GTID_FIELDS.pack(_MAY_HAVE_STATEMENTS, b"", 0, _LOGICAL_CLOCK, gtid.last_committed, gtid.sequence_number)
+        size_bytes = len(event) - HEADER_BYTES - CHECKSUM_BYTES
+        # The further fields are optional, and zero means unknown.
+        body = (body + gtid.commit_time_us.to_bytes(COMMIT_TIME_BYTES, "little")).ljust(size_bytes, b"\0")[:size_bytes]
     return frame_event(EventType.ANONYMOUS_GTID, body, header.timestamp_s, header.server_id, header.end_position)

@@ -11,11 +11,12 @@ import zstandard
 
 from aurora_mysql.binlog import encoder as bodies
 from aurora_mysql.binlog.events import FILE_MAGIC, IGNORABLE, EventType
-from aurora_mysql.binlog.gtid import GtidSet, pack_uuid
+from aurora_mysql.binlog.gtid import pack_uuid
+from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.core._native import EventWriter
 from aurora_mysql.redo.codec import CommitAssembler
-from aurora_mysql.replication.source.layout import Chunk, LogFile, Progress, format_gtids
+from aurora_mysql.replication.source.layout import Chunk, LogFile, Progress, build_gtids
 from aurora_mysql.replication.source.messages import Batch, Output
 from aurora_mysql.replication.source.transactions import BEGIN, COMMIT, TransactionWriter
 
@@ -35,15 +36,15 @@ class LogEncoder:
         directory: Path | None = None,
     ) -> None:
         self._assembler, self._send = CommitAssembler(directory), send
-        self._uuid, self._lsn, next_gtid, file_number, offset = progress
-        file = self._file = file or LogFile(file_number, 0, 0, 0)
-        file_start = file.start_offset, file.first_gtid
+        self._uuid, self._lsn, next_gtid, file_number, offset, tags = progress
+        file = self._file = file or LogFile(file_number, 0, next_gtid, 0, tags, catalog.major_version)
+        file_start = file.start_offset, progress.transactions - file.earlier_transactions
         self._version = catalog.engine_version
         self._log = EventWriter(
             pack_uuid(self._uuid), self._version.number, (offset, next_gtid), file_start, BEGIN, COMMIT
         )
         self._transactions = TransactionWriter(
-            catalog, self._log, directory, partial(self._compress_chunks, takes_last=False)
+            catalog, self._log, directory, partial(self._compress_chunks, takes_last=False), tags
         )
         self._new_files: list[LogFile] = []
         self._chunks: list[Chunk] = []
@@ -52,31 +53,39 @@ class LogEncoder:
     def encode(self, batch: Batch) -> None:
         """Encode a batch, and send its outputs. As in MySQL, a file ends only between two groups of commits."""
         (server_id, full_metadata, max_file_bytes), log = batch.options, self._log
+        if self._file.major_version != self._version.major:  # it changed while no encoder ran
+            self._rotate(server_id)
         for record in batch.records:
             if (commit := self._assembler.feed(record)) is None:
                 continue
             self._transactions.add(commit, server_id, full_metadata=full_metadata)
-            if log.offset - self._file.start_offset >= max_file_bytes:
+            if commit.schema is not None and commit.schema.delta.major_version:
+                self._version = ENGINE_VERSIONS[commit.schema.delta.major_version]
+            is_full = log.offset - self._file.start_offset >= max_file_bytes
+            # A file's format description names its server version and its types of events.
+            if is_full or self._file.major_version != self._version.major:
                 self._rotate(server_id)
             self._lsn = commit.lsn
             self._compress_chunks(takes_last=False)
         if batch.rotates:
             self._rotate(server_id)
         self._compress_chunks(takes_last=True)
-        progress = Progress(self._uuid, self._lsn, log.next_gtid, self._file.number, log.offset)
+        progress = Progress(
+            self._uuid, self._lsn, log.next_gtid, self._file.number, log.offset, self._transactions.tags
+        )
         self._send(Output(self._chunks, progress, tuple(self._new_files)))
         self._chunks, self._new_files = [], []
 
     def _rotate(self, server_id: int) -> None:
         now_us, log = time.time_ns() // 1000, self._log
-        file = LogFile(self._file.number + 1, 0, log.next_gtid, now_us)
+        file = LogFile(self._file.number + 1, 0, log.next_gtid, now_us, self._transactions.tags, self._version.major)
         if log.offset:
             log.add_event((EventType.ROTATE, bodies.encode_rotate(file.name), 0), now_us, server_id)
         self._file = file._replace(start_offset=log.offset)
         self._new_files.append(self._file)
-        log.start_file(FILE_MAGIC)
+        log.start_file(FILE_MAGIC, self._version.number)
         description = bodies.encode_format_description(self._version.server_version)
-        previous = bodies.encode_previous_gtids(GtidSet.parse(format_gtids(self._uuid, log.next_gtid)))
+        previous = bodies.encode_previous_gtids(build_gtids(self._uuid, file.first_gtid, file.tags))
         log.add_event((EventType.FORMAT_DESCRIPTION, description, 0), now_us, server_id)
         log.add_event((EventType.PREVIOUS_GTIDS, previous, IGNORABLE), now_us, server_id)
 

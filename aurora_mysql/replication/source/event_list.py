@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 from aurora_mysql.binlog import events
+from aurora_mysql.binlog.decoder import decode_gtid
 from aurora_mysql.binlog.events import EventType, Header
-from aurora_mysql.binlog.gtid import GtidSet, format_source
+from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.table_map import TABLE_ID_BYTES
 from aurora_mysql.binlog.wire import Cursor
 from aurora_mysql.errors import ER, MySQLError
@@ -14,6 +15,8 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.source.file_reader import FileReader, UnreadableError
 from aurora_mysql.replication.source.store import LogStore
 from aurora_mysql.sql.parse.ddl.printer import backtick
+
+_NAMES: dict[int, str] = {EventType.FORMAT_DESCRIPTION: "Format_desc", EventType.TAGGED_GTID: "Gtid_tagged_log_event"}
 
 
 async def list_events(store: LogStore, name: str, position: int) -> AsyncIterator[list[Row]]:
@@ -31,21 +34,22 @@ async def list_events(store: LogStore, name: str, position: int) -> AsyncIterato
 
 def _describe_event(event: bytes) -> Row:
     header = Header._make(events.HEADER.unpack_from(event))
-    name = "Format_desc" if header.type == EventType.FORMAT_DESCRIPTION else EventType(header.type).name.capitalize()
-    info = _describe_body(header, Cursor(event[events.HEADER_BYTES : -events.CHECKSUM_BYTES]))
+    name = _NAMES.get(header.type) or EventType(header.type).name.capitalize()
+    info = _describe_body(header, event)
     return header.end_position - len(event), name, header.server_id, header.end_position, info
 
 
-def _describe_body(header: Header, body: Cursor) -> str:
+def _describe_body(header: Header, event: bytes) -> str:
+    body = Cursor(event[events.HEADER_BYTES : -events.CHECKSUM_BYTES])
     match header.type:
         case EventType.FORMAT_DESCRIPTION:
             version, server, *_ = body.unpack(events.FORMAT_FIELDS)
             return "Server ver: {}, Binlog ver: {}".format(server.rstrip(b"\0").decode(), version)
         case EventType.PREVIOUS_GTIDS:
             return str(GtidSet.decode(body.read(body.remaining_bytes)))
-        case EventType.GTID:
-            _, uuid, number, *_ = body.unpack(events.GTID_FIELDS)
-            return f"SET @@SESSION.GTID_NEXT= '{format_source(uuid)}:{number}'"
+        case EventType.GTID | EventType.TAGGED_GTID:
+            gtid = decode_gtid(event)
+            return f"SET @@SESSION.GTID_NEXT= '{gtid.source}:{gtid.number}'"
         case EventType.QUERY:
             _, _, name_bytes, _, settings_bytes = body.unpack(events.QUERY_FIELDS)
             body.read(settings_bytes)

@@ -12,7 +12,10 @@ from typing import Any, NamedTuple
 
 import msgpack
 
+from aurora_mysql.binlog.gtid import GtidSet
+from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, INTERNAL_DATABASE, Column, ColumnType, Index, IndexPart, Table
+from aurora_mysql.engine.gtid_tags import TagNumbers
 from aurora_mysql.errors import VolumeFormatError
 from aurora_mysql.redo.record import Row
 
@@ -26,7 +29,7 @@ _FORMAT = 1
 
 
 class Chunk(NamedTuple):
-    """Whole events of one file, compressed with zstd. `next_gtid` is the first GTID at or after `start_offset`."""
+    """Whole events of one file, compressed with zstd. `next_gtid` is the first untagged GTID from its start on."""
 
     start_offset: int
     end_offset: int
@@ -39,6 +42,16 @@ class LogFile(NamedTuple):
     start_offset: int
     first_gtid: int
     created_us: int
+    #: The first GTID of each tag that an earlier file has used.
+    tags: TagNumbers = ()
+    major_version: str = MYSQL_80.major
+
+    def __reduce__(self) -> tuple[type[LogFile], tuple[object, ...]]:
+        return LogFile, omit_defaults(self)
+
+    @property
+    def earlier_transactions(self) -> int:
+        return count_gtids(self.first_gtid, self.tags)
 
     @property
     def name(self) -> str:
@@ -53,6 +66,25 @@ class Progress(NamedTuple):
     next_gtid: int
     file_number: int
     end_offset: int
+    tags: TagNumbers = ()
+
+    def __reduce__(self) -> tuple[type[Progress], tuple[object, ...]]:
+        return Progress, omit_defaults(self)
+
+    @property
+    def transactions(self) -> int:
+        return count_gtids(self.next_gtid, self.tags)
+
+    @property
+    def gtids(self) -> GtidSet:
+        return build_gtids(self.cluster_id, self.next_gtid, self.tags)
+
+
+def omit_defaults(value: LogFile | Progress) -> tuple[object, ...]:
+    """Return the fields to store or send. Release 0.5 refuses the optional ones, which only engine version 8.4 sets."""
+    defaults = tuple(value._field_defaults.values())
+    fields: tuple[object, ...] = tuple(value)
+    return fields[: -len(defaults)] if fields[-len(defaults) :] == defaults else fields
 
 
 class Annotation(NamedTuple):
@@ -92,6 +124,9 @@ class LogState:
         index = file.number + 1 - self.files[0].number
         return self.files[index] if 0 <= index < len(self.files) else None
 
+    def list_gtids_before(self, file: LogFile) -> GtidSet:
+        return build_gtids(self.progress.cluster_id, file.first_gtid, file.tags)
+
     def get_size(self, file: LogFile) -> int:
         following = self.find_next_file(file)
         return (self.progress.end_offset if following is None else following.start_offset) - file.start_offset
@@ -101,11 +136,13 @@ class LogState:
         return next((file for file in reversed(self.files) if file.created_us < time_us), self.files[0])
 
 
-def format_gtids(cluster_id: str, next_gtid: int) -> str:
-    """Return the set of the cluster's GTIDs below `next_gtid`."""
-    if next_gtid <= 1:
-        return ""
-    return f"{cluster_id}:1" if next_gtid == 2 else f"{cluster_id}:1-{next_gtid - 1}"
+def build_gtids(cluster_id: str, next_gtid: int, tags: TagNumbers) -> GtidSet:
+    """Return the set of the cluster's GTIDs below the given numbers."""
+    return GtidSet([(cluster_id, 1, next_gtid - 1), *((f"{cluster_id}:{tag}", 1, number - 1) for tag, number in tags)])
+
+
+def count_gtids(next_gtid: int, tags: TagNumbers) -> int:
+    return next_gtid - 1 + sum(number - 1 for _, number in tags)
 
 
 def pack_state_row(key: int, value: tuple[object, ...]) -> Row:

@@ -9,6 +9,7 @@ from collections.abc import AsyncGenerator, Callable
 from functools import partial
 
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY
+from aurora_mysql.engine.gtid_tags import TagNumbers, read_tag_numbers
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row
@@ -16,7 +17,7 @@ from aurora_mysql.replication.source import store
 from aurora_mysql.replication.source.capture import CommitCapture
 from aurora_mysql.replication.source.dump import Dump, refuse_dump
 from aurora_mysql.replication.source.event_list import list_events
-from aurora_mysql.replication.source.layout import CHUNK_TABLE_KEY, LogState, format_gtids
+from aurora_mysql.replication.source.layout import CHUNK_TABLE_KEY, LogState, build_gtids, count_gtids
 from aurora_mysql.replication.source.writer import LogWriter, ReadRedo
 from aurora_mysql.replication.worker_process import WorkerExitedError
 from aurora_mysql.sql.context.binary_log import LogStatus
@@ -101,7 +102,7 @@ class BinlogService:
         if state is None or not await self._can_continue(state):
             await store.discard_log(engine)
             return
-        if state.progress.next_gtid == self._next_gtid:  # nothing is pending, so older redo may be gone
+        if state.progress.transactions == self._transactions:  # nothing is pending, so older redo may be gone
             state = LogState(state.progress._replace(lsn=engine.visible_lsn), state.files)
         await engine.apply_queue.wait(engine.visible_lsn)  # the catalog follows a schema change only after this
         stored = store.LogStore(engine, state, self._handle_write) if self._writer is None else self._writer.store
@@ -115,7 +116,8 @@ class BinlogService:
         if progress.cluster_id != self._cluster_id:
             log.info("starting a new binary log, because this cluster is a copy of another one")
             return False
-        if progress.next_gtid < self._next_gtid and progress.lsn + 1 < await asyncio.to_thread(self._read_first_lsn):
+        is_behind = progress.transactions < self._transactions
+        if is_behind and progress.lsn + 1 < await asyncio.to_thread(self._read_first_lsn):
             log.error("starting a new binary log, because the redo after LSN %d is gone", progress.lsn)
             return False
         return True
@@ -154,6 +156,14 @@ class BinlogService:
         return 1 if table is None else self._engine.auto_increment.peek(table)
 
     @property
+    def _tags(self) -> TagNumbers:
+        return read_tag_numbers(self._engine.auto_increment.counters.get)
+
+    @property
+    def _transactions(self) -> int:
+        return count_gtids(self._next_gtid, self._tags)
+
+    @property
     def needed_lsn(self) -> int | None:
         """The oldest redo that the log still needs, or None if there is no log."""
         if not self._exists:
@@ -166,15 +176,15 @@ class BinlogService:
 
     @property
     def pending_transactions(self) -> int:
-        return 0 if (state := self._state) is None else self._next_gtid - state.progress.next_gtid
+        return 0 if (state := self._state) is None else self._transactions - state.progress.transactions
 
     def get_executed_gtids(self) -> str:
-        return format_gtids(self._cluster_id, self._next_gtid)
+        return str(build_gtids(self._cluster_id, self._next_gtid, self._tags))
 
     def get_purged_gtids(self) -> str:
         if not self._exists:
             return self.get_executed_gtids()
-        return "" if (state := self._state) is None else format_gtids(self._cluster_id, state.files[0].first_gtid)
+        return "" if (state := self._state) is None else str(state.list_gtids_before(state.files[0]))
 
     # -- sessions' requests -----------------------------------------------------------------------------------------
 
@@ -207,8 +217,8 @@ class BinlogService:
         return self._writer
 
     async def _catch_up(self, ctx: SessionContext) -> LogWriter:
-        next_gtid = self._next_gtid
-        return await self._wait_until(ctx, lambda _, state: state.progress.next_gtid >= next_gtid)
+        transactions = self._transactions
+        return await self._wait_until(ctx, lambda _, state: state.progress.transactions >= transactions)
 
     async def apply_setting(self, ctx: SessionContext) -> None:
         self._failures = 0
@@ -221,7 +231,7 @@ class BinlogService:
         state = (await self._catch_up(ctx)).store.state
         files = [(file.name, state.get_size(file)) for file in state.files]
         is_encrypted = self._engine.options.root_key is not None
-        return LogStatus(files, format_gtids(self._cluster_id, state.progress.next_gtid), is_encrypted)
+        return LogStatus(files, str(state.progress.gtids), is_encrypted)
 
     async def rotate(self, ctx: SessionContext) -> None:
         state = (await self._catch_up(ctx)).store.state

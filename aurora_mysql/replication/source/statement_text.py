@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from aurora_mysql.binlog.source_rules import encode_removal_rules
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, REBUILD_PREFIX, Catalog, CatalogDelta
+from aurora_mysql.replication.portable_sql import make_portable
 from aurora_mysql.replication.source.layout import Annotation
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import quote_string
@@ -75,11 +76,13 @@ def describe_schema_change(
                 for (database, sql), name in zip(statements, delta.tables, strict=True)
             ]
         settings |= {"sql_mode": "", "foreign_key_checks": False, "explicit_defaults_for_timestamp": True}
-    elif _needs_definer(words, delta):
-        statements = [(ctx.database, _add_definer(text, tokens, ctx.user))]
-    elif delta.tables and not delta.databases:
-        statements = [(ctx.database, _replace_ignored_options(text, tokens))]
     else:
+        if _needs_definer(words, delta):
+            text = _add_definer(text, tokens, ctx.user)
+        elif delta.tables and not delta.databases:
+            text = _replace_ignored_options(text, tokens)
+        stores_text = any(delta.views.values()) or _defines_program(delta)
+        text = make_portable(text, stores_text=stores_text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
         # Replicas filter a statement about a database by that database.
         statements = [(next(iter(delta.databases), ctx.database), text)]
     encoded = tuple((database, sql.encode(errors="surrogateescape")) for database, sql in statements)

@@ -9,6 +9,7 @@ from aurora_mysql.catalog.duckdb_schema import drop_table_statements
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, CatalogDelta, Table
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.gtid_tags import read_tag_numbers
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from aurora_mysql.replication.source import layout
@@ -45,9 +46,9 @@ class LogStore:
 
     async def write(self, chunks: Sequence[Chunk], state: LogState) -> None:
         """Commit chunks together with a state. Clients don't see the chunks beyond the state's end."""
-        rows = [layout.pack_state_row(layout.PROGRESS_ROW, state.progress)]
+        rows = [layout.pack_state_row(layout.PROGRESS_ROW, layout.omit_defaults(state.progress))]
         if state.files != self.state.files:
-            rows.append(layout.pack_state_row(layout.FILES_ROW, state.files))
+            rows.append(layout.pack_state_row(layout.FILES_ROW, tuple(map(layout.omit_defaults, state.files))))
         inserts = [TableChange(self._table.id, [tuple(chunk) for chunk in chunks], (), RowsBefore())] if chunks else []
         await self._commit([*inserts, TableChange(self._state_table.id, rows)])
         self._cache += chunks
@@ -133,7 +134,8 @@ async def create_log(engine: Engine, cluster_id: str) -> None:
     next_gtid = engine.auto_increment.peek(table) + (earlier is not None)
     file_number = 0 if earlier is None else earlier.progress.file_number
     lsn = await engine.commit_log.commit(Commit(counters={table.id: next_gtid}))
-    progress = Progress(cluster_id, lsn, next_gtid, file_number, 0)
+    tags = read_tag_numbers(engine.auto_increment.counters.get)
+    progress = layout.omit_defaults(Progress(cluster_id, lsn, next_gtid, file_number, 0, tags))
     rows = [layout.pack_state_row(layout.PROGRESS_ROW, progress), layout.pack_state_row(layout.FILES_ROW, ())]
     session.ddl.row_changes = [TableChange(table.id, rows)]
     await engine.schema.create_internal_table(session, layout.CHUNK_TABLE_KEY, layout.define_chunk_table)

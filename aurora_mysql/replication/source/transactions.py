@@ -16,6 +16,7 @@ from aurora_mysql.binlog.source_rules import RowsMode, encode_rules
 from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, INTERNAL_DATABASE, Catalog, Table
 from aurora_mysql.core._native import EventWriter, RowEncoder, RowTransactions
+from aurora_mysql.engine.gtid_tags import TagNumbers, read_slots
 from aurora_mysql.engine.keys import project_normalized
 from aurora_mysql.errors import CorruptRecordError
 from aurora_mysql.redo.codec import CommitAssembler
@@ -45,12 +46,29 @@ class TransactionWriter:
         log: EventWriter,
         directory: Path | None = None,
         on_progress: Callable[[], None] = lambda: None,
+        tags: TagNumbers = (),
     ) -> None:
-        """The last two arguments are for :class:`LargeTransaction`."""
+        """The arguments `directory` and `on_progress` are for :class:`LargeTransaction`."""
+        self._tags = dict(tags)
         self._directory, self._on_progress = directory, on_progress
         self._catalog, self._log = catalog, log
         self._state_table_id = catalog.tables[BINLOG_STATE_KEY].id
         self._encoders: dict[tuple[int, bool, bool], RowEncoder] = {}
+
+    @property
+    def tags(self) -> TagNumbers:
+        return tuple(sorted(self._tags.items()))
+
+    def _begin_gtids(self, commit: Commit) -> int:
+        """Make the log use the commit's tag, and return the number of GTIDs that the log lacks for it."""
+        slot = next(read_slots(commit.counters.get), None)
+        if slot is None:
+            self._log.use_tag(None)
+            return commit.counters.get(self._state_table_id, 0) - self._log.next_gtid
+        first = self._tags.get(slot.tag, 1)
+        self._log.use_tag((slot.tag, first))
+        self._tags[slot.tag] = max(first, slot.next_number)
+        return slot.next_number - first
 
     def add(self, commit: Commit, server_id: int, *, full_metadata: bool) -> None:
         """Add one transaction for each GTID from the log's next to the commit's last."""
@@ -58,7 +76,7 @@ class TransactionWriter:
             self._catalog = self._catalog.apply(commit.schema.delta)
             self._encoders.clear()
         log, time_us = self._log, commit.commit_time_us
-        count = commit.counters.get(self._state_table_id, 0) - log.next_gtid
+        count = self._begin_gtids(commit)
         if count <= 0:
             return
         annotated = next((change for change in commit.changes if change.table_id == self._state_table_id), None)

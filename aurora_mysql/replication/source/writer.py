@@ -120,7 +120,9 @@ class LogWriter:
         store, now_us, retention_s = self.store, time.time_ns() // 1000, self._get_retention_s()
         last = store.state.files[-1]
         is_old = now_us - last.created_us > min(retention_s or _MAX_FILE_AGE_S, _MAX_FILE_AGE_S) * 1_000_000
-        if last.number < self._min_last_file or (is_old and store.state.progress.next_gtid > last.first_gtid):
+        if last.number < self._min_last_file or (
+            is_old and store.state.progress.transactions > last.earlier_transactions
+        ):
             await self._encode(encoder, [], rotates=True)
         state = store.state
         unexpired = state.find_file_at(now_us - retention_s * 1_000_000 if retention_s else 0)

@@ -15,6 +15,7 @@ from aurora_mysql.session.mysql.protocol.charsets import choose_result_collation
 from aurora_mysql.session.mysql.protocol.constants import CLIENT_DEPRECATE_EOF, CLIENT_SESSION_TRACK
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.session_tracking import SessionTracker, tracks_every_statement
+from aurora_mysql.sql.context.gtid_next import get_session_tag
 from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -137,7 +138,8 @@ class SessionStates:
             tracks_autocommit=is_tracked and SessionTracker(ctx).tracks("autocommit"),
         )
         # The core commits the transactions of several sessions as one.
-        skips_binlog = not get("sql_log_bin", True) and services.variables.global_value("log_bin")
+        has_own_logging = not get("sql_log_bin", True) or get_session_tag(ctx, services.engine.catalog)
+        commits_alone = has_own_logging and services.variables.global_value("log_bin")
         native = _native.SessionState(options, locking.cache, ctx.variables)
         return SessionState(
             kind,
@@ -146,6 +148,6 @@ class SessionStates:
             native,
             statements,
             locking,
-            ctx.has_plain_ids and not skips_binlog,
+            ctx.has_plain_ids and not commits_alone,
             services.engine.is_writer,
         )

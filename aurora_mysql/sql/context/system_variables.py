@@ -14,6 +14,7 @@ from aurora_mysql.catalog.model import Catalog, VariableValue
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.cluster_view import ClusterView
+from aurora_mysql.sql.context.gtid_next import requests_tag, validate_gtid_next
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
 from aurora_mysql.sql.context.variables.log_variables import split_list
@@ -40,7 +41,7 @@ _DIAGNOSTIC_COUNTS = ("warning_count", "error_count")
 #: These describe a session's earlier statements, or may change only outside a transaction.
 _SITUATIONAL = frozenset((
     *_DIAGNOSTIC_COUNTS, "last_insert_id", "identity", "insert_id", "pseudo_thread_id", "timestamp",
-    "sql_log_bin", "xa_detach_on_prepare", READ_CONSISTENCY,
+    "gtid_next", "sql_log_bin", "xa_detach_on_prepare", READ_CONSISTENCY,
 ))  # fmt: skip
 
 
@@ -375,10 +376,12 @@ class SystemVariables:
             value = variable.default if scope == "global" else self._globals[name]
         else:
             value = validate_value(name, variable, value, ctx.warn)
-            if variable.effect is IGNORED:
+            if variable.effect is IGNORED or (name == "gtid_next" and not requests_tag(value, self._engine.catalog)):
                 self._warn_if_changed(name, value, ctx, scope)
             elif name == "optimizer_switch":
                 value = _merge_switches(value, self._value(name, ctx, scope), variable.default, ctx.warn)
+        if name == "gtid_next":
+            value = validate_gtid_next(value, ctx, self._engine)
         if scope == "session":
             check_changeable(name, ctx)
         self._check_session_state(name, value, ctx, scope)

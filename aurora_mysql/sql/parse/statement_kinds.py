@@ -162,6 +162,7 @@ TABLE = (
     Kind("SHOW BINARY LOGS, SHOW MASTER LOGS", "replication.source_statements:plan_show_files"),
     Kind("SHOW BINLOG EVENTS", "replication.source_statements:plan_show_events"),
     Kind("SHOW REPLICAS, SHOW SLAVE HOSTS", "replication.source_statements:plan_show_replicas"),
+    Kind("RESET BINARY LOGS AND GTIDS, RESET MASTER", "replication.source_statements:plan_reset"),
     Kind("PURGE BINARY LOGS, PURGE MASTER LOGS", "replication.source_statements:plan_purge"),
     # Features that this server lacks.
     Kind("HELP", "admin.unsupported:plan_help", Trait.INSTANCE_READ | Trait.REFUSED_BY_PROGRAMS),

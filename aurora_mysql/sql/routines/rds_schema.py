@@ -22,6 +22,7 @@ _PARAMETERS = {
     "rds_set_external_source": f"{_LOGIN}, binary_log_file TEXT, binary_log_position BIGINT, ssl_encryption INT",
     "rds_set_external_source_with_auto_position": f"{_LOGIN}, ssl_encryption INT",
     "rds_set_source_auto_position": "auto_position_mode INT",
+    "rds_set_binlog_source_ssl": "mode INT",
     "rds_reset_external_source": "",
     "rds_start_replication": "",
     "rds_start_replication_until": "replication_log_file TEXT, replication_stop_point BIGINT",

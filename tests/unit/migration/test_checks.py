@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.migration.checks import check_tables
+from aurora_mysql.migration.checks import check_name_case, check_tables
 from aurora_mysql.migration.client import MigrationError, require_supported_version
 from aurora_mysql.migration.dependencies import check_exclusions, find_used_names
 from aurora_mysql.migration.inventory import Column, Inventory, Program, Table
@@ -16,6 +16,12 @@ def test_an_old_source_is_told_the_supported_versions(version):
         require_supported_version("the source", version)
     for supported in ("8.0.22", "8.4.0-commercial", "10.11.19-MariaDB-0+deb12u1-log"):
         require_supported_version("the source", supported)
+
+
+def test_every_other_value_of_lower_case_table_names_is_reported():
+    advice = {source + own: item.advice for source in "012" for own in "01" for item in check_name_case(source, own)}
+    assert list(advice) == ["01", "10", "20", "21"]
+    assert [values for values, text in advice.items() if "--lower-case-table-names 1" in text] == ["10", "20"]
 
 
 def test_a_prefix_in_the_primary_key_needs_no_warning():

@@ -49,7 +49,8 @@ async def list_events(cluster: ClusterRef, status: str) -> dict[tuple[str, str],
 
     The statement names the definer, which would otherwise change.
     """
-    sql = f"SELECT event_schema, event_name, definer FROM information_schema.events WHERE status = '{status}'"
+    names = f"'{status}', '{status.replace('SLAVESIDE', 'REPLICA_SIDE')}'"  # Engine version 8.4 shows the second.
+    sql = f"SELECT event_schema, event_name, definer FROM information_schema.events WHERE status IN ({names})"
     statements = {}
     for database, name, definer in (map(str, row) for row in await run_sql(cluster, sql)):
         account = quote_account(*definer.rsplit("@", 1))

@@ -14,6 +14,8 @@ from aurora_mysql.catalog.collations.mariadb import describe_replacement
 from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
+from aurora_mysql.sql.context.gtid_next import requests_tag
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -118,7 +120,21 @@ class SetPlan:
                 return {setting.name: values[setting.name] or None}
             return values
         scope = "global" if setting.kind == "global" else "session"
-        return self._services.variables.validate(setting.name, value, ctx, scope)
+        value = self._services.variables.validate(setting.name, value, ctx, scope)
+        if setting.name == "gtid_next" and requests_tag(value, self._services.engine.catalog):
+            self._check_tag_privileges(ctx)
+        return value
+
+    def _check_tag_privileges(self, ctx: SessionContext) -> None:
+        catalog = self._services.engine.catalog
+        accounts = accounts_of(catalog, ctx)
+        needed = "TRANSACTION_GTID_TAG", "SESSION_VARIABLES_ADMIN|REPLICATION_APPLIER"
+        if not all(has_privilege(catalog, accounts, name, "", "") for name in needed):
+            raise mysql_error(
+                ER.SPECIFIC_ACCESS_DENIED,
+                "the TRANSACTION_GTID_TAG and at least one of the: "
+                "SYSTEM_VARIABLES_ADMIN, SESSION_VARIABLES_ADMIN or REPLICATION_APPLIER",
+            )
 
     def _sets_purged(self, setting: _Assignment) -> bool:
         return (setting.kind, setting.name) == ("global", "gtid_purged") and self._services.replica is not None

@@ -99,6 +99,7 @@ _DEFINITIONS: dict[str, tuple[_Body, Sequence[str]]] = {
     "rds_set_external_source": (partial(_set_source, auto_position=False), (*_LOGIN, "log_file", "log_pos", "ssl")),
     "rds_set_external_source_with_auto_position": (partial(_set_source, auto_position=True), (*_LOGIN, "ssl")),
     "rds_set_source_auto_position": (_set_source, ("auto_position",)),
+    "rds_set_binlog_source_ssl": (_set_source, ("ssl",)),
     "rds_reset_external_source": (_reset, ()),
     "rds_start_replication": (_start, ()),
     "rds_start_replication_until": (_start, ("file", "offset")),

@@ -110,25 +110,25 @@ def plan_change_source(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 
 def _parse_table(cur: TokenCursor) -> str:
-    return cur.expect_ident() + cur.expect_op(".") + cur.expect_ident()
+    return cur.fold(cur.expect_ident() + cur.expect_op(".") + cur.expect_ident())
 
 
 def _parse_pattern(cur: TokenCursor) -> str:
     pattern = cur.expect_string()
     if "." not in pattern:
         raise mysql_error(ER.INVALID_RPL_WILD_TABLE_FILTER_PATTERN)
-    return pattern
+    return cur.fold(pattern)
 
 
 def _parse_rewrite(cur: TokenCursor) -> tuple[str, ...]:
-    pair = _parse_items(TokenCursor.expect_ident, cur)
+    pair = _parse_items(TokenCursor.expect_database, cur)
     if len(pair) != 2:
         raise cur.syntax_error()
     return pair
 
 
 _FILTERS: dict[str, _Parser] = {
-    "REPLICATE_DO_DB": TokenCursor.expect_ident, "REPLICATE_IGNORE_DB": TokenCursor.expect_ident,
+    "REPLICATE_DO_DB": TokenCursor.expect_database, "REPLICATE_IGNORE_DB": TokenCursor.expect_database,
     "REPLICATE_DO_TABLE": _parse_table, "REPLICATE_IGNORE_TABLE": _parse_table,
     "REPLICATE_WILD_DO_TABLE": _parse_pattern, "REPLICATE_WILD_IGNORE_TABLE": _parse_pattern,
     "REPLICATE_REWRITE_DB": _parse_rewrite,

@@ -1,20 +1,23 @@
-"""The statements that show and purge the binary log, and list its replicas."""
+"""The statements that show, purge and reset the binary log, and list its replicas."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import aclosing
+from dataclasses import replace
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.replica_control import ReplicaState
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.admin.set_statement import evaluate
+from aurora_mysql.sql.statements.replication.replica_changes import get_control
 from aurora_mysql.sql.statements.show.plan import parse_limit
 
 _NUMBERS = frozenset(("position", "file_size", "pos", "server_id", "end_log_pos", "port", "source_id", "master_id"))
@@ -89,13 +92,39 @@ def plan_show_replicas(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> Result:
         own_id = services.variables.global_value("server_id")
         rows = [
-            (*session.client.registered_replica, own_id, str(session.user_variables.get("slave_uuid", "")))
+            (*session.client.registered_replica, own_id, _get_replica_uuid(session))
             for session in services.processes
             if session.client.registered_replica is not None
         ]
         return ResultSet(columns, rows)
 
     return ActionPlan(run, columns=columns)
+
+
+def _get_replica_uuid(session: SessionContext) -> str:
+    return str(session.user_variables.get("replica_uuid", session.user_variables.get("slave_uuid", "")))
+
+
+def plan_reset(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan RESET BINARY LOGS AND GTIDS. It reuses no numbers, so a consumer can't mistake new events for old ones."""
+    if cur.accept_word("TO"):
+        raise unsupported("choosing the number of the next binary log file")
+    cur.expect_end()
+    plan_ctx.require("RELOAD")
+    services = plan_ctx.services
+
+    def forget_gtids(state: ReplicaState) -> ReplicaState:
+        return replace(state, position=replace(state.position, gtids="", mariadb_gtids=""))
+
+    async def run(ctx: SessionContext) -> None:
+        await get_control(services).change(ctx, forget_gtids)
+        if (binlog := services.active_binlog) is not None:
+            await binlog.rotate(ctx)
+            await binlog.purge(ctx, to_file=(await binlog.read_status(ctx)).files[-1][0])
+        if services.binlog is not None and services.binlog.get_executed_gtids():
+            ctx.warn("Warning", ER.NOT_SUPPORTED_YET, "The cluster's own GTIDs are never reused, and count as purged")
+
+    return ActionPlan(run, schema=True)
 
 
 def plan_purge(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

@@ -6,7 +6,8 @@ import datetime as dt
 from collections.abc import Iterator
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
-from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.engine_versions import MYSQL_84
+from aurora_mysql.catalog.model import Catalog, ColumnType
 from aurora_mysql.catalog.stored_programs import Creation, Event, Routine, Trigger
 from aurora_mysql.catalog.trigger_names import find_trigger
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
@@ -38,7 +39,12 @@ from aurora_mysql.sql.udf.temporal import zone
 
 _CHARSET_HEADINGS = ("character_set_client", "collation_connection", "Database Collation")
 _TRIGGER_EVENTS = ("INSERT", "UPDATE", "DELETE")
-_EVENT_STATUS = {"ENABLED": "ENABLE", "DISABLED": "DISABLE", "SLAVESIDE_DISABLED": "DISABLE ON SLAVE"}
+_EVENT_STATUS = {
+    "ENABLED": "ENABLE",
+    "DISABLED": "DISABLE",
+    "SLAVESIDE_DISABLED": "DISABLE ON SLAVE",
+    "REPLICA_SIDE_DISABLED": "DISABLE ON REPLICA",
+}
 
 
 def create_routine_text(routine: Routine) -> str:
@@ -246,7 +252,12 @@ def _interval(event: Event) -> str | None:
     return f"'{event.interval_value}'" if "_" in event.interval_unit else event.interval_value
 
 
-def create_event_text(event: Event) -> str:
+def _get_shown_status(event: Event, ctx: SessionContext, catalog: Catalog) -> str:
+    has_new_terms = catalog.engine_version >= MYSQL_84 and ctx.get_variable("terminology_use_previous") == "NONE"
+    return "REPLICA_SIDE_DISABLED" if has_new_terms and event.status == "SLAVESIDE_DISABLED" else event.status
+
+
+def create_event_text(event: Event, status: str) -> str:
     """Return the statement that SHOW CREATE EVENT prints."""
     if event.interval_unit:
         schedule = f"EVERY {_interval(event)} {event.interval_unit} STARTS '{_event_datetime(event.starts_us, event)}'"
@@ -257,7 +268,7 @@ def create_event_text(event: Event) -> str:
     comment = f" COMMENT {quote_string(event.comment)}" if event.comment else ""
     return (
         f"CREATE DEFINER={_account_text(event.creation.definer)} EVENT {backtick(event.name)} ON SCHEDULE {schedule} "
-        f"ON COMPLETION {'' if event.preserve else 'NOT '}PRESERVE {_EVENT_STATUS[event.status]}{comment} "
+        f"ON COMPLETION {'' if event.preserve else 'NOT '}PRESERVE {_EVENT_STATUS[status]}{comment} "
         f"DO {event.body}"
     )
 
@@ -270,7 +281,8 @@ def _plan_show_create_event(database: str, name: str, plan_ctx: PlanContext) -> 
         raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
     columns: list[Heading] = ["Event", "sql_mode", "time_zone", ("Create Event", longtext()), *_CHARSET_HEADINGS]
     creation = event.creation
-    row = (event.name, creation.sql_mode, event.time_zone, create_event_text(event), *_charset_columns(creation))
+    definition = create_event_text(event, _get_shown_status(event, plan_ctx.ctx, plan_ctx.catalog))
+    row = (event.name, creation.sql_mode, event.time_zone, definition, *_charset_columns(creation))
     return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
 
 
@@ -291,7 +303,8 @@ def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             (
                 e.database, e.name, e.creation.definer, e.time_zone, "RECURRING" if e.interval_unit else "ONE TIME",
                 _event_datetime(e.at_us, e), _interval(e), e.interval_unit or None, _event_datetime(e.starts_us, e),
-                _event_datetime(e.ends_us, e), e.status, 1, *_charset_columns(e.creation),
+                _event_datetime(e.ends_us, e), _get_shown_status(e, ctx, services.engine.catalog), 1,
+                *_charset_columns(e.creation),
             )
             for e in _visible_events(ctx, services)
             if e.database == database
@@ -319,7 +332,8 @@ def event_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
                 "def", e.database, e.name, c.definer, e.time_zone, "SQL", e.body,
                 "RECURRING" if e.interval_unit else "ONE TIME", _event_datetime(e.at_us, e), _interval(e),
                 e.interval_unit or None, c.sql_mode, _event_datetime(e.starts_us, e), _event_datetime(e.ends_us, e),
-                e.status, "PRESERVE" if e.preserve else "NOT PRESERVE", _session_datetime(c.created_us, ctx),
+                _get_shown_status(e, ctx, services.engine.catalog),
+                "PRESERVE" if e.preserve else "NOT PRESERVE", _session_datetime(c.created_us, ctx),
                 _session_datetime(c.changed_us, ctx), _event_datetime(executed_us, e), e.comment, 1,
                 *_charset_columns(c),
             )

@@ -10,6 +10,7 @@ pub const DELETE_ROWS: u8 = 32;
 /// With this flag, a consumer may skip an event whose type it doesn't know.
 pub const IGNORABLE: u16 = 0x80;
 const GTID: u8 = 33;
+const TAGGED_GTID: u8 = 42;
 const HEADER_BYTES: usize = 19;
 const CHECKSUM_BYTES: usize = 4;
 const LOGICAL_CLOCK: u8 = 2;
@@ -42,6 +43,22 @@ fn measure(event: &Event) -> usize {
     HEADER_BYTES + event.1.len() + CHECKSUM_BYTES
 }
 
+/// Appends an integer of MySQL's serialization format, whose trailing one bits count its further bytes.
+fn append_varint(value: u64, out: &mut Vec<u8>) {
+    let size = (u64::BITS - value.leading_zeros()).div_ceil(7).max(1) as usize;
+    if size > 8 {
+        out.push(0xff);
+        out.extend(value.to_le_bytes());
+    } else {
+        out.extend(&((value << size) | ((1 << (size - 1)) - 1)).to_le_bytes()[..size]);
+    }
+}
+
+/// Appends pairs of a field's id and its value. A signed value is doubled, because its lowest bit is the sign.
+fn append_fields(fields: &[[u64; 2]], out: &mut Vec<u8>) {
+    fields.as_flattened().iter().for_each(|&value| append_varint(value, out));
+}
+
 /// The offset and the first GTID of a chunk, and its events.
 pub type Chunk = (u64, u64, Vec<u8>);
 
@@ -51,7 +68,9 @@ pub struct Log {
     pub server_version: u32,
     pub offset: u64,
     pub next_gtid: u64,
-    /// The offset and the first GTID of the current file.
+    /// A tag and its next number, which transactions get instead of `next_gtid`.
+    pub tagged: Option<(String, u64)>,
+    /// The offset of the current file, and the number of its transactions.
     pub file: (u64, u64),
     /// Only the last chunk may still grow.
     pub chunks: Vec<Chunk>,
@@ -80,14 +99,57 @@ impl Log {
 
     /// Begins a transaction, given the number of its other events and the size of their bodies.
     pub fn add_gtid(&mut self, (count, body_bytes): (usize, usize), origin: Origin, commit_time_us: u64, is_ddl: bool) {
-        let earlier_in_file = self.next_gtid - self.file.1;
+        let other_bytes = (count + 1) * (HEADER_BYTES + CHECKSUM_BYTES) + body_bytes;
+        let event = match &self.tagged {
+            Some(gtid) => (TAGGED_GTID, self.encode_tagged_gtid(gtid, other_bytes, commit_time_us, is_ddl), 0),
+            None => (GTID, self.encode_gtid(other_bytes, commit_time_us, is_ddl), 0),
+        };
+        self.add_event(&event, origin);
+        self.file.1 += 1;
+        match &mut self.tagged {
+            Some((_, number)) => *number += 1,
+            None => self.next_gtid += 1,
+        }
+    }
+
+    fn encode_tagged_gtid(
+        &self,
+        (tag, number): &(String, u64),
+        other_bytes: usize,
+        time_us: u64,
+        is_ddl: bool,
+    ) -> Vec<u8> {
+        const FORMAT_VERSION: u64 = 1;
+        const LAST_REQUIRED_FIELD: u64 = 0;
+        // The body states its own size and the transaction's, so it is encoded until the size stays the same.
+        let mut size = 0;
+        loop {
+            let mut body = Vec::with_capacity(128);
+            for value in [FORMAT_VERSION, size as u64, LAST_REQUIRED_FIELD] {
+                append_varint(value, &mut body);
+            }
+            append_fields(&[[0, is_ddl.into()], [1, self.uuid[0].into()]], &mut body);
+            self.uuid[1..].iter().for_each(|&byte| append_varint(byte.into(), &mut body));
+            append_fields(&[[2, number * 2], [3, tag.len() as u64]], &mut body);
+            body.extend(tag.as_bytes());
+            append_fields(&[[4, self.file.1 * 2], [5, (self.file.1 + 1) * 2], [6, time_us]], &mut body);
+            append_fields(&[[8, (other_bytes + size) as u64], [9, self.server_version.into()]], &mut body);
+            if body.len() == size {
+                return body;
+            }
+            size = body.len();
+        }
+    }
+
+    fn encode_gtid(&self, other_bytes: usize, commit_time_us: u64, is_ddl: bool) -> Vec<u8> {
+        let earlier_in_file = self.file.1;
         let mut body = Vec::with_capacity(64);
         body.push(is_ddl.into());
         body.extend(self.uuid.into_iter().chain(self.next_gtid.to_le_bytes()).chain([LOGICAL_CLOCK]));
         body.extend([earlier_in_file, earlier_in_file + 1].map(u64::to_le_bytes).as_flattened());
         body.extend(&commit_time_us.to_le_bytes()[..7]);
         // The transaction's length includes the bytes that encode it.
-        let other_bytes = (count + 1) * (HEADER_BYTES + CHECKSUM_BYTES) + body.len() + 4 + body_bytes;
+        let other_bytes = other_bytes + body.len() + 4;
         let (marker, size) = match other_bytes {
             ..250 => (None, 1),
             250..0xfffd => (Some(0xfc), 2),
@@ -96,7 +158,6 @@ impl Log {
         };
         let length = (other_bytes + usize::from(marker.is_some()) + size) as u64;
         body.extend(marker.iter().chain(&length.to_le_bytes()[..size]).chain(&self.server_version.to_le_bytes()));
-        self.add_event(&(GTID, body, 0), origin);
-        self.next_gtid += 1;
+        body
     }
 }

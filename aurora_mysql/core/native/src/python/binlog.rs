@@ -194,7 +194,7 @@ impl EventWriter {
         begin: Event,
         commit: Event,
     ) -> Self {
-        let log = Log { uuid, server_version, offset: end.0, next_gtid: end.1, file, chunks: Vec::new() };
+        let log = Log { uuid, server_version, offset: end.0, next_gtid: end.1, tagged: None, file, chunks: Vec::new() };
         Self { log: log.into(), begin, commit }
     }
 
@@ -208,9 +208,14 @@ impl EventWriter {
         self.log.lock().unwrap().next_gtid
     }
 
-    fn start_file(&self, magic: &[u8]) {
+    fn use_tag(&self, tagged: Option<(String, u64)>) {
+        self.log.lock().unwrap().tagged = tagged;
+    }
+
+    fn start_file(&self, magic: &[u8], server_version: u32) {
         let mut log = self.log.lock().unwrap();
-        log.file = (log.offset, log.next_gtid);
+        log.file = (log.offset, 0);
+        log.server_version = server_version;
         log.reserve(magic.len()).extend_from_slice(magic);
     }
 

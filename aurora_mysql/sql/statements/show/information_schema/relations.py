@@ -12,6 +12,7 @@ from aurora_mysql.sql.statements.show.information_schema import (
     constraints,
     empty,
     grants,
+    gtids,
     innodb,
     innodb_metrics,
     instance,
@@ -82,7 +83,10 @@ _BY_DATABASE: dict[str, dict[str, SystemTable]] = {
     "mysql": system.MYSQL | aurora.MYSQL,
     "sys": system.SYS,
 }
-_CHANGED_IN_84 = {"performance_schema": _BY_DATABASE["performance_schema"] | empty.PERFORMANCE_SCHEMA_OF_84}
+_CHANGED_IN_84 = {
+    "performance_schema": _BY_DATABASE["performance_schema"] | empty.PERFORMANCE_SCHEMA_OF_84,
+    "mysql": _BY_DATABASE["mysql"] | gtids.MYSQL,
+}
 _CATALOG_TABLES = {name: _BY_DATABASE["information_schema"][name] for name in objects.RELATIONS | constraints.RELATIONS}
 SYSTEM_TABLES = {
     MYSQL_80: SystemTables(_BY_DATABASE, _CATALOG_TABLES),
