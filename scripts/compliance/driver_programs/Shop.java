@@ -4,7 +4,9 @@ import java.nio.charset.StandardCharsets;
 import java.sql.*;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
+import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
 
 /** Uses schema.sql through Connector/J, on the port in its argument. Without one, it prints the driver's version. */
 public class Shop {
@@ -89,13 +91,19 @@ public class Shop {
         print(catalog.getColumns("shop", null, "item", "%"));
         print(catalog.getPrimaryKeys("shop", null, "item"));
         print(catalog.getImportedKeys("shop", null, "sale"));
-        print(catalog.getExportedKeys("shop", null, "item"));
+        // The driver's query has a row for each unique key of the parent, and its ORDER BY leaves them tied.
+        format(catalog.getExportedKeys("shop", null, "item")).stream().sorted().forEach(OUT::println);
         print(catalog.getIndexInfo("shop", null, "item", false, true));
         print(catalog.getProcedures("shop", null, "%"));
         print(catalog.getProcedureColumns("shop", null, "list_items", "%"));
     }
 
     static void print(ResultSet rows) throws SQLException {
+        format(rows).forEach(OUT::println);
+    }
+
+    static List<String> format(ResultSet rows) throws SQLException {
+        List<String> lines = new ArrayList<>();
         ResultSetMetaData columns = rows.getMetaData();
         while (rows.next()) {
             Object[] row = new Object[columns.getColumnCount()];
@@ -103,7 +111,8 @@ public class Shop {
                 // An index's cardinality is an estimate.
                 row[at - 1] = columns.getColumnLabel(at).equals("CARDINALITY") ? null : rows.getObject(at);
             }
-            OUT.println(Arrays.deepToString(row));
+            lines.add(Arrays.deepToString(row));
         }
+        return lines;
     }
 }
