@@ -37,7 +37,7 @@ OTHER_VALUES = {
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalServer]:
-    with run_local_server(tmp_path_factory.mktemp("variables")) as running:
+    with run_local_server(tmp_path_factory.mktemp("variables"), engine_version="8.4") as running:
         yield running
 
 
