@@ -71,7 +71,7 @@ def test_a_failed_start_gives_the_reason(detached: Detached) -> None:
 
 
 def test_only_a_cluster_that_has_been_ready_keeps_restarting_an_instance(tmp_path: Path) -> None:
-    working = "[manager]\nenabled = false\n[endpoints]\nport = 0\nreader_port = 0\n"
+    working = "[endpoints]\nport = 0\nreader_port = 0\n"
     broken = f"{working}[tls]\ncert = 'c.toml'\nkey = 'c.toml'\n"
 
     def start(config: str) -> tuple[int, str, bool]:
@@ -94,7 +94,7 @@ def test_only_a_cluster_that_has_been_ready_keeps_restarting_an_instance(tmp_pat
 
 def test_status_shows_the_version_of_each_process(detached: Detached) -> None:
     text = run(detached.home, "status").stdout
-    assert f"{__version__}: supervisor, instance-1, instance-2, manager, router\n" in text
+    assert f"{__version__}: supervisor, instance-1, instance-2, router\n" in text
     status = json.loads(run(detached.home, "status", "--json").stdout)
     assert {one["version"] for one in (*status["processes"], *status["instances"], status["router"])} == {__version__}
     assert status["formats"]["active"] and not status["formats"]["pending"]

@@ -43,7 +43,7 @@ def test_start_ends_with_the_reason(tmp_path: Path, fault: str, reason: str) -> 
         "--readers=1",
     ]
     environment = {**os.environ, "PYTHONPATH": f"{tmp_path}:{ROOT}"}
-    with closing(Cluster(tmp_path, config="[manager]\nport = 0\n")) as cluster:
+    with closing(Cluster(tmp_path, config="[manager]\nenabled = true\nport = 0\n")) as cluster:
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=180)
         assert done.returncode == 1 and f"can't start: {reason}" in done.stderr.splitlines()[-1], done.stderr
         assert "Traceback" not in done.stderr and "Traceback" in cluster.logs()
