@@ -16,7 +16,9 @@ from tests.rig.observation import Observation
 
 _UNCHANGED = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*(?![!+]).*?\*/|@+[\w.$]+|\{file\}"""
 _NAME = r"`[^`]+`|(?<![\w$])[^\W\d][\w$]*"
-_TOKEN = re.compile(rf"{_UNCHANGED}|(?P<name>{_NAME})", re.DOTALL)
+#: SHOW GRANTS sorts these columns by their spelling.
+_GRANTED_COLUMNS = r"\([\w, ]+\)(?= ON mysql\.)"
+_TOKEN = re.compile(rf"{_UNCHANGED}|{_GRANTED_COLUMNS}|(?P<name>{_NAME})", re.DOTALL)
 #: The name of a trigger or event follows. It is case-sensitive, even if a table has the same name.
 _BEFORE_PROGRAM = re.compile(r"(?:(?:TRIGGER|EVENT|EVENT \S+ RENAME TO) (?:IF (?:NOT )?EXISTS )?)(?:\w+\.)?\Z")
 _BEFORE_NAME = r"TABLE|VIEW|DATABASE|SCHEMA|USE|JOIN|REFERENCES|RENAME(?: TABLE \S+)? TO|WITH(?: RECURSIVE)?"
