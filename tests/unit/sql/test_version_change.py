@@ -134,3 +134,10 @@ def test_json_format_version_2_has_the_measurements_of_both_executors(server, ad
         while "inputs" in node:
             (node,) = node["inputs"]
         assert node["table_name"] == "t"
+
+
+def test_statements_of_mysqladmin_84(server, admin):
+    query(admin, "CREATE USER ann; TRUNCATE TABLE performance_schema.host_cache")
+    with server.connect(user="ann", database=None) as ann:
+        assert_fails(ann, "TRUNCATE TABLE performance_schema.host_cache", 1142)
+    assert_fails(admin, "RESET REPLICA, BINARY LOGS AND GTIDS", 1235)

@@ -19,12 +19,14 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, token
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.ddl import databases, tables
 from aurora_mysql.sql.statements.ddl.alter import alter_table
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan
 from aurora_mysql.sql.statements.ddl.programs.routines import plan_routine
 from aurora_mysql.sql.statements.ddl.temporary import create_temporary, drop_temporary
 from aurora_mysql.sql.statements.ddl.views import plan_create_view, plan_drop_view
+from aurora_mysql.sql.statements.transactions.statements import commit
 
 _SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
 _OTHER_OBJECTS = frozenset(
@@ -93,6 +95,8 @@ def plan_schema_change(text: str, plan_ctx: PlanContext) -> Plan:
         plan_ctx.require_on_table("DROP", name[0] or plan_ctx.database, name[1])
         if ((name[0] or plan_ctx.database).lower(), name[1].lower()) == DIGEST_TABLE:
             return TruncateDigestsPlan(plan_ctx.services)
+        if ((name[0] or plan_ctx.database).lower(), name[1].lower()) == ("performance_schema", "host_cache"):
+            return ActionPlan(commit)  # This replaces FLUSH HOSTS in MySQL 8.4. The table is always empty here.
         return DdlPlan(plan_ctx, lambda run: tables.truncate_table(run, name))
     if keyword == "RENAME" and (cur.accept_any("TABLE", "TABLES")):
         pairs = []

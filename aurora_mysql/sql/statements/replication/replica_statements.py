@@ -195,6 +195,8 @@ def plan_stop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def plan_reset(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     reset = reset_source if cur.accept_word("ALL") else reset_position
+    if cur.peek_op(","):  # `mysqladmin refresh` of 8.4.2 sends this, and its users don't mean to delete the binary log
+        raise unsupported("RESET with several options")
     _parse_end(cur)
     return _plan_action(plan_ctx, lambda control, ctx: control.change(ctx, reset), "RELOAD")
 
