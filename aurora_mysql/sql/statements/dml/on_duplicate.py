@@ -70,7 +70,12 @@ class ProposedRow:
         conflict, alias = insert.args["conflict"], target.alias_or_name
         if insert.meta.get("row_alias") == alias:
             plan_ctx.warn_extension(mysql_error(ER.NONUNIQ_TABLE, alias))
-        nodes = [node for item in conflict.expressions for node in item.expression.walk(prune=find_values_argument)]
+        nodes = [
+            node
+            for item in conflict.expressions
+            # The compiled build of sqlglot accepts only a bool from `prune`.
+            for node in item.expression.walk(prune=lambda part: find_values_argument(part) is not None)
+        ]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
         if columns and (insert.meta.get("row_alias") or _find_readable_source(insert)):
             self._rewrite_columns(insert, target, columns, [column.name for column in inserted], plan_ctx)
