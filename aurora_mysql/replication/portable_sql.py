@@ -19,9 +19,7 @@ from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 _RESERVED_IN_84 = frozenset(("MANUAL", "PARALLEL", "QUALIFY", "TABLESAMPLE"))
 #: Stored programs can contain these statements. Each has its spelling in the other version.
 _REMOVED_STATEMENTS = {
-    "CHANGE MASTER TO": "CHANGE REPLICATION SOURCE TO",
     "FLUSH HOSTS": "TRUNCATE performance_schema.host_cache",
-    "PURGE MASTER LOGS": "PURGE BINARY LOGS",
     "RESET MASTER": "RESET BINARY LOGS AND GTIDS",
     "RESET SLAVE": "RESET REPLICA",
     "SHOW MASTER LOGS": "SHOW BINARY LOGS",
@@ -29,7 +27,6 @@ _REMOVED_STATEMENTS = {
     "SHOW SLAVE HOSTS": "SHOW REPLICAS",
     "SHOW SLAVE STATUS": "SHOW REPLICA STATUS",
     "START SLAVE": "START REPLICA",
-    "STOP SLAVE": "STOP REPLICA",
 }
 _ADDED_STATEMENTS = {"RESET BINARY LOGS AND GTIDS": "RESET MASTER", "SHOW BINARY LOG STATUS": "SHOW MASTER STATUS"}
 _STATEMENTS = [statement.split() for statement in (*_REMOVED_STATEMENTS, *_ADDED_STATEMENTS)]
@@ -40,7 +37,7 @@ _ADDED_PRIVILEGES = frozenset(
 _GRANT_OPTION = "WITH GRANT OPTION"
 _FOR_84 = {**_REMOVED_STATEMENTS, "SET_USER_ID": "SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER"}
 _FOR_80 = {**_ADDED_STATEMENTS, **dict.fromkeys(_ADDED_PRIVILEGES, "USAGE"), _GRANT_OPTION: ""}
-_SOURCE_OPTION = re.compile(r"(GET_)?MASTER_\w+")
+_SOURCE_OPTION = re.compile(r"MASTER_LOG_(FILE|POS)")
 _ALTERNATIVES = re.compile(r"/\*!80200 ([\w ,.`]+)#(old|new)\*/([\w ]*)/\*!99999\n\*/")
 #: The index of a first token, the number of tokens, and the text that replaces them.
 _Edit = tuple[int, int, str]
@@ -120,8 +117,8 @@ def _adapt_program(tokens: Sequence[Token], words: list[str]) -> Iterator[_Edit]
             yield at, 1, "SLAVE"
         elif has_source_options and _SOURCE_OPTION.fullmatch(word):
             yield _offer_both(tokens, at)
-        elif word in ("SHOW", "PURGE") or words[at - 1] in _BEFORE_STATEMENT:  # The other verbs can be names.
+        elif word == "SHOW" or words[at - 1] in _BEFORE_STATEMENT:  # The other verbs can be names.
             for statement in _STATEMENTS:
                 if words[at : at + len(statement)] == statement:
-                    has_source_options = word in ("CHANGE", "START")
+                    has_source_options = word == "START"
                     yield _offer_both(tokens, at, len(statement))

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import re
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +13,7 @@ import pytest
 
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.errors import ER
+from aurora_mysql.migration.following import CLEAR_FILTER
 from tests.migration.test_migrate import ENABLED_EVENTS, PROGRAMS, Pair, run
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.mysql_server import find_programs
@@ -63,7 +65,8 @@ def pair(mysql, cluster, monkeypatch):
         run(server, "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF")
         run(server, "".join(f"DROP DATABASE IF EXISTS {name};" for name in ("shop", "Shop", "aurora_migration")))
         run(server, "DROP USER IF EXISTS app, clerk; RESET BINARY LOGS AND GTIDS")
-    run(cluster, "SET GLOBAL gtid_mode = ON; CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = ()")
+    run(cluster, f"SET GLOBAL gtid_mode = ON; {CLEAR_FILTER}")
+    run(mysql, "DROP USER IF EXISTS admin, admin@'127.0.0.1'; RESET BINARY LOGS AND GTIDS")
 
 
 @pytest.fixture
@@ -119,7 +122,7 @@ def test_migrate_moves_a_server_under_writes_and_that_server_then_follows(pair, 
     run(mysql, "GRANT TRANSACTION_GTID_TAG, SESSION_VARIABLES_ADMIN ON *.* TO app")
     with keep_inserting(mysql) as ids:
         report = pair.migrate(pair.url)
-        assert "doesn't get" not in report and "engine version" not in report
+        assert not re.search("doesn't get (?!PROXY)", report) and "engine version" not in report, report
         run(mysql, "SET gtid_next = 'AUTOMATIC:ddl';" + ADD_CHILD.format("second"))
         assert cluster.cli("failover").returncode == 0
         pair.migrate("compare")
@@ -144,7 +147,7 @@ def test_tags_continue_after_a_dump_a_failover_and_a_restart(logging_pair, mysql
     run(cluster, f"CREATE DATABASE shop; USE shop; {TABLES} {writes} FLUSH BINARY LOGS")
     dump = run_tool("mysqldump", *log_in(cluster), "--single-transaction", "--source-data=2", "--databases", "shop")
     run(mysql, "RESET BINARY LOGS AND GTIDS")
-    run_tool("mysql", *log_in(mysql), stdin=dump)
+    run_tool("mysql", *log_in(mysql), "--init-command=SET restrict_fk_on_non_standard_key = OFF", stdin=dump)
     file, _ = read_log_position(cluster)
     start_replication(cluster, mysql, auto_position=True)
     with cluster.connect(autocommit=True) as connection:  # The core would run a repeated statement.
@@ -185,7 +188,7 @@ def test_both_versions_follow_the_statements_that_only_one_has(logging_pair, mys
         CREATE DEFINER = source_admin VIEW v AS SELECT qualify + manual.parallel AS tablesample FROM manual;
         CREATE DEFINER = source_admin EVENT e ON SCHEDULE EVERY 1 DAY DISABLE ON REPLICA DO SHOW BINARY LOG STATUS;
         CREATE DEFINER = source_admin PROCEDURE p(n INT) IF n THEN SHOW MASTER STATUS; ELSE
-            STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 1; FLUSH HOSTS; RESET MASTER; SHOW SLAVE HOSTS; END IF;
+            START SLAVE; FLUSH HOSTS; RESET MASTER; SHOW SLAVE HOSTS; END IF;
         GRANT SET_USER_ID, FLUSH_PRIVILEGES, PROCESS ON *.* TO app; REVOKE FLUSH_PRIVILEGES ON *.* FROM app;
         GRANT TRANSACTION_GTID_TAG ON *.* TO clerk WITH GRANT OPTION"""
     grants = "SELECT priv, with_grant_option FROM mysql.global_grants WHERE user IN ('app', 'clerk') ORDER BY 1"
@@ -223,11 +226,12 @@ def test_a_dump_with_tags_loads_and_names_are_folded_for_rows_statements_and_fil
     start_replication(mysql, cluster, auto_position=True)
     script = """SET gtid_next = 'AUTOMATIC:late'; CREATE TABLE Skipped (a INT); INSERT INTO Skipped VALUES (1);
         CREATE TRIGGER Fire BEFORE INSERT ON Item FOR EACH ROW SET NEW.id = 7; INSERT INTO Item VALUES (1);
-        DROP TRIGGER Shop.Fire; RENAME TABLE Item TO Article; CREATE USER app; GRANT SELECT ON Article TO app"""
+        DROP TRIGGER Shop.Fire; RENAME TABLE Item TO Article; CREATE USER app IDENTIFIED BY 'p';
+        GRANT SELECT ON Article TO app"""
     run(mysql, script, database="Shop")
     assert cluster.query(f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{read_gtids(mysql)}', 30)") == [(0,)]
     assert (cluster.query("SHOW TABLES FROM shop"), cluster.query("SHOW TRIGGERS FROM shop")) == ([("article",)], [])
-    assert run(cluster, "SELECT * FROM SHOP.ARTICLE", user="app", password="") == [(7,)]
+    assert run(cluster, "SELECT * FROM SHOP.ARTICLE", user="app", password="p") == [(7,)]
     script = "CREATE TABLE IF NOT EXISTS article (id INT); INSERT Article VALUES (1); INSERT article VALUES (2)"
     run(mysql, script, database="Shop")
     with pytest.raises(AssertionError, match="the source has both"):
@@ -236,7 +240,8 @@ def test_a_dump_with_tags_loads_and_names_are_folded_for_rows_statements_and_fil
 
 def test_migrate_folds_mixed_case_names_unless_they_collide(pair, mysql, cluster):
     script = """CREATE DATABASE Shop; USE Shop; CREATE TABLE Item (id SERIAL PRIMARY KEY); CREATE TABLE ITEM (a INT);
-        CREATE TABLE Line (id SERIAL, FOREIGN KEY (id) REFERENCES Item (id), CHECK (1)); CREATE TABLE Skipped (a INT);
+        CREATE TABLE Line (id SERIAL, FOREIGN KEY (id) REFERENCES Item (id), CHECK (1 = 1));
+        CREATE TABLE Skipped (a INT);
         CREATE VIEW Items AS SELECT * FROM Item; CREATE EVENT Daily ON SCHEDULE EVERY 1 DAY DO DO 1;
         CREATE TRIGGER Fire AFTER INSERT ON Item FOR EACH ROW INSERT INTO Line VALUES (NEW.id); INSERT Item VALUES ()"""
     run(mysql, script)

@@ -11,7 +11,7 @@ from aurora_mysql.replication.portable_sql import make_portable, restore_origina
         "grant set_user_id, SELECT ON *.* TO u",
         "GRANT FLUSH_PRIVILEGES ON *.* TO u WITH GRANT OPTION",
         "CREATE VIEW v AS SELECT Manual+1 FROM t",
-        "CREATE PROCEDURE p() BEGIN stop slave; CHANGE MASTER TO master_port = 1; SHOW BINARY LOG STATUS; END",
+        "CREATE PROCEDURE p() BEGIN start slave UNTIL master_log_pos = 4; SHOW BINARY LOG STATUS; END",
     ],
 )
 def test_a_cluster_runs_what_the_client_wrote(sql):
