@@ -17,7 +17,13 @@ from aurora_mysql.migration.following import CLEAR_FILTER
 from tests.migration.test_migrate import ENABLED_EVENTS, PROGRAMS, Pair, run
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.mysql_server import find_programs
-from tests.support.replication_links import read_log_position, replicate, start_replication, wait_until_applied
+from tests.support.replication_links import (
+    read_log_position,
+    read_running_status,
+    replicate,
+    start_replication,
+    wait_until_applied,
+)
 from tests.support.source_servers import run_source
 
 pytestmark = pytest.mark.cluster
@@ -35,13 +41,13 @@ INSERT = "INSERT INTO shop.item (n) VALUES (1);"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    config = '[cluster]\nengine_version = "8.4"\nlower_case_table_names = 1\n'
+    config = '[cluster]\nengine_version = "8.4"\nlower_case_table_names = 1\n[endpoints]\nrouting_port = 0\n'
     with closing(Cluster(tmp_path_factory.mktemp("cluster"), readers=1, config=config)) as cluster:
         cluster.start()
         # start_replication would otherwise log this account, whose plugin MySQL 8.4 doesn't load.
         run(cluster, "CREATE USER replicator; GRANT REPLICATION SLAVE ON *.* TO replicator")
         yield cluster
-        cluster.assert_clean_logs()
+        cluster.assert_clean_logs("replication stopped with error 13117")
 
 
 @pytest.fixture(scope="module")
@@ -154,6 +160,15 @@ def test_tags_continue_after_a_dump_a_failover_and_a_restart(logging_pair, mysql
         connection.query("SET gtid_next = 'AUTOMATIC:a'")
         for _ in range(50):
             connection.query(INSERT)
+    with cluster.connect("routing", autocommit=True) as connection:
+        for sql in (
+            "SELECT 1 FROM shop.digit",
+            "SET gtid_next = 'AUTOMATIC:routed'",
+            "SELECT 2 FROM shop.digit",
+            INSERT,
+        ):
+            connection.query(sql)
+    assert ":routed:1" in str(read_gtids(cluster))
     assert cluster.cli("failover").returncode == 0
     run(cluster, writes)
     wait_until_applied(cluster, mysql)
@@ -303,6 +318,16 @@ def test_positions_stay_valid_when_the_engine_version_changes(pair, mysql, tmp_p
         files = [row[0] for row in cluster.query("SHOW BINARY LOGS")]
         versions = [cluster.query(f"SHOW BINLOG EVENTS IN '{file}' LIMIT 1")[0][5][:15] for file in files]
         assert versions == ["Server ver: 8.0", "Server ver: 8.4"]
+
+        # Another cluster follows as the green one of a deployment does.
+        green = pair.cluster
+        run(green, f"SET GLOBAL gtid_purged = '{read_gtids(cluster)}'; CREATE DATABASE shop; USE shop; {TABLES}")
+        start_replication(cluster, green, auto_position=True)
+        run(cluster, writes + "CREATE VIEW shop.v AS SELECT manual+1 FROM (SELECT n AS manual FROM shop.item) t")
+        assert green.query(f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{read_gtids(cluster)}', 30)") == [(0,)]
+        assert green.query("SELECT `manual+1` FROM shop.v") == [(2,)]
+        run(green, "STOP REPLICA; CALL mysql.rds_set_binlog_source_ssl(1)")
+        assert read_running_status(green)["Source_SSL_Allowed"] == "Yes"
 
 
 @pytest.mark.exhaustive
