@@ -430,8 +430,8 @@ def test_cutover_repeats_which_logins_will_fail(pair: Pair) -> None:
     ("column", "value"),
     [
         ("CHAR(2) CHARSET cp932", "x'8790'"),
-        ("ENUM(x'adf0') CHARSET eucjpms", "1"),
-        ("VARCHAR(2) CHARSET ucs2", "x'd83dde00'"),
+        pytest.param("ENUM(x'adf0') CHARSET eucjpms", "1", marks=pytest.mark.exhaustive),
+        pytest.param("VARCHAR(2) CHARSET ucs2", "x'd83dde00'", marks=pytest.mark.exhaustive),
     ],
 )
 def test_text_that_would_change_stops_the_copy(pair: Pair, column: str, value: str) -> None:
