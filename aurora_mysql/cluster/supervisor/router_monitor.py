@@ -77,6 +77,7 @@ class RouterMonitor:
         known = None if applied is None else Routes.from_json(applied)
         if self._process is not None and self._process.pid == pid:
             self._applied, self._has_listened = known, True
+            self.failures.repeats = 0  # it listens, so its earlier failures must not end a first start
         if self._routes is None or self._routes == known:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._routes_changed.wait(), ROUTES_WAIT_S)

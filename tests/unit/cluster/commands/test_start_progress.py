@@ -7,6 +7,7 @@ import pytest
 
 from aurora_mysql.cluster.commands.start_progress import describe_wait, watch_start
 from aurora_mysql.cluster.members.exit_reasons import EXIT_WAITING, FailureHistory
+from aurora_mysql.cluster.supervisor.router_monitor import RouterMonitor
 
 
 def test_exits_while_other_machines_are_missing_are_no_crash_loop() -> None:
@@ -61,3 +62,22 @@ def test_only_a_first_start_that_waits_for_nothing_ends(tmp_path, is_first, is_s
         return task.result() if task.done() else ""
 
     assert asyncio.run(watch_once()) == (f"instance-1 can't start: broken (see {tmp_path}/log)" if ends else "")
+
+
+def test_a_router_that_has_recovered_does_not_end_a_first_start(tmp_path) -> None:
+    group = Stub(members={}, directory=Stub(log=tmp_path.joinpath))
+    router = RouterMonitor(group, Stub(), lambda: Stub(to_json=dict))
+    supervisor = Stub(group=group, fleet=None, suspended=False, router=router)
+    for _ in range(3):
+        fail(router.failures, 1, "the port is busy")
+
+    async def is_ended() -> bool:
+        task = asyncio.create_task(watch_start(supervisor, asyncio.Event(), is_first=True))
+        await asyncio.sleep(0)
+        return task.done()
+
+    assert asyncio.run(is_ended())
+    router._process = Stub(pid=1)
+    router.publish_routes(is_complete=True)
+    asyncio.run(router.wait_for_routes(1, None))
+    assert not asyncio.run(is_ended())
