@@ -171,7 +171,7 @@ class Checkpointer:
         upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
         async with self._pinning(upload) as names:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
-            formats = store.formats.read().required
+            formats = store.formats.read().active
             new = Checkpoint(
                 lsn, frozen.size_bytes, now_us, store.cluster_id, names, time_us, root=root_id, formats=formats
             )

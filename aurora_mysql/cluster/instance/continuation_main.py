@@ -64,7 +64,7 @@ def publish_continuation(history: BackupHistory, directory: Path, memory_bytes: 
         replay(state, tables, failed_before=range(0))
         names = upload_checkpoint(file, file.freeze(), store, stack)
         now_us = time.time_ns() // 1000
-        formats = store.formats.read().required
+        formats = store.formats.read().active
         new = Checkpoint(
             state.lsn, file.size(), now_us, store.cluster_id, names, state.time_us, root=base.root, formats=formats
         )

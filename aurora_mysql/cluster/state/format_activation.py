@@ -61,9 +61,3 @@ def advance_formats(directory: DataDir, state: ClusterState, others: Sequence[Ma
         state.formats = formats
         text = "this data directory now needs release %s or later; active formats: %s"
         log.info(text, find_oldest_release(formats.required), ", ".join(sorted(formats.active)) or "none yet")
-
-
-def activate_locally(directory: DataDir, state: ClusterState) -> None:
-    """Turn on the formats of a cluster without a supervisor, unless it has other machines."""
-    if not NodeDirectory(directory.root).exists:
-        advance_formats(directory, state, ())

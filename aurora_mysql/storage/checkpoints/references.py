@@ -19,8 +19,8 @@ from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util.gil import yield_gil
 
 _DIGEST = re.compile(rb"[0-9a-f]{40}")
-#: Either key identifies the remains of a manifest with index chunks.
-_INDEX_KEYS = re.compile(rb"index|chunk_count")
+#: Either key identifies the remains of a manifest with index chunks. Any manifest may list the format "index_chunks".
+_INDEX_KEYS = re.compile(rb"index(?!_chunks)|chunk_count")
 
 
 class UnreadableManifestError(StorageError):

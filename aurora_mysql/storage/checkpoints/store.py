@@ -328,7 +328,7 @@ class CheckpointStore:
                 redo_bytes=counted.bytes,
                 name=name,
                 root=self.chunks.codec.root_id,
-                formats=base.formats | self.formats.read().required,
+                formats=base.formats | self.formats.read().active,
             )
             self.manifests.write_new(SNAPSHOTS, name, snapshot, check)
         return snapshot

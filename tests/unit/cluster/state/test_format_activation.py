@@ -13,12 +13,13 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, ClusterState, DataDir
 from aurora_mysql.cluster.state.format_activation import (
     MachineFormats,
-    activate_locally,
+    advance_formats,
     choose_initial_formats,
     decide_formats,
 )
 from aurora_mysql.cluster.state.manager_dir import MANAGER
 from aurora_mysql.cluster.state.recovery_file import RecoveryFile, RecoveryUploader
+from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
@@ -44,7 +45,7 @@ def register_released(directory: DataDir, name: str, **changes: object) -> None:
 
 
 def activate(directory: DataDir) -> FormatState:
-    activate_locally(directory, directory.load())
+    advance_formats(directory, directory.load(), ())
     return directory.load().formats
 
 
@@ -115,7 +116,7 @@ def test_a_new_cluster_has_all_formats_unless_its_manager_has_older_machines(tmp
     assert choose_initial_formats(managed) == ALL_ON
     (home.root / "machine").mkdir()
     (home.root / "machine" / "roster.json").touch()
-    assert activate(home) == choose_initial_formats(managed) == FormatState()
+    assert choose_initial_formats(managed) == FormatState()
 
 
 def test_the_requirement_travels_with_snapshots_exports_and_buckets(tmp_path, monkeypatch):
@@ -142,3 +143,25 @@ def test_the_requirement_travels_with_snapshots_exports_and_buckets(tmp_path, mo
     for read in (directory.load, lambda: open_export(tmp_path / "after"), lambda: RecoveryFile.try_read(bucket)):
         with pytest.raises(VolumeFormatError, match=r"needs release [\d.]+ or later: .*\(tagged_gtids\)"):
             read()
+
+
+def test_manifests_keep_their_format_while_a_machine_may_go_back(tmp_path):
+    directory = create_released(tmp_path)
+    advance_formats(directory, directory.load(), [MachineFormats(READABLE_FORMATS)])
+    assert directory.formats.read() == FormatState(required=READABLE_FORMATS)
+    store = CheckpointStore(tmp_path / "volume", "c")
+    store.add_snapshot("one", Checkpoint(0, 0, 1, "c", ()), [b"redo"], lambda: (1, 2))
+    assert set(map(read_version, tmp_path.glob("volume/*/snapshots/one.json"))) == {2}
+
+
+def test_the_formats_of_a_damaged_checkpoint_do_not_stop_garbage_collection(tmp_path):
+    root = RootKey.generate()
+    store = CheckpointStore(tmp_path / "volume", "c", root=root)
+    needed = store.chunks.put(b"needed")
+    store.chunks.put(b"garbage")
+    checkpoint = Checkpoint(1, 6, 1, "c", (needed,), root=root.id, formats=READABLE_FORMATS)
+    store.manifests.write("checkpoints", f"{1:020d}", checkpoint)
+    for path in tmp_path.glob("volume/*/checkpoints/*"):
+        path.write_bytes(path.read_bytes()[5:])
+    store.collect()
+    assert store.chunks.list_stored() == {needed}
