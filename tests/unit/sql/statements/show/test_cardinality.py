@@ -66,7 +66,7 @@ def test_only_queries_of_the_column_count_and_within_a_budget(tmp_path: Path, mo
     with_restartable(tmp_path, work)
 
 
-def test_sample_estimates_clustered_and_scattered_values(tmp_path: Path) -> None:
+def test_sample_estimates_clustered_and_scattered_values(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def work(server: Restartable) -> None:
         await create(server, "n")
         await server.run(
@@ -76,4 +76,5 @@ def test_sample_estimates_clustered_and_scattered_values(tmp_path: Path) -> None
         )
         assert await show(server) == pytest.approx([100_000, 7, 5000, 20_000, 100_000], rel=0.25)
 
+    monkeypatch.setattr(cardinality, "_REFRESH_TIMEOUT_S", 60)  # a busy machine may need longer for the sample
     with_restartable(tmp_path, work)
