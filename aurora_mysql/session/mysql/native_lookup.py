@@ -59,7 +59,9 @@ class NativeLookup:
         """Return what serves a COM_STMT_EXECUTE, or why nothing does."""
         self._forget()
         prepared, sql, is_long = statement.prepared, statement.sql, len(types) > MANY_PARAMETERS
-        may_fold = prepared.source.sql_mode == self._client.ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
+        ctx = self._client.ctx
+        is_current = prepared.comment_version in ("", ctx.get_engine_version().major)
+        may_fold = is_current and prepared.source.sql_mode == ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
 
         def has_folded() -> bool:
             execution = payload[_FLAGS_OFFSET:], struct.pack(f"<{len(types)}H", *types)
@@ -72,7 +74,7 @@ class NativeLookup:
         if may_fold:
             text.allow_folding()
         shared = None if sql in native.preparations else self._shared.find_prepared(sql)
-        if shared is not None and shared.prepared.source == prepared.source:
+        if is_current and shared is not None and shared.prepared.source == prepared.source:
             native.preparations.add(sql)
             native.cache.add_preparation(sql, text, len(types), shared.build_response(0, 0), shared.prepared)
         self._forget()

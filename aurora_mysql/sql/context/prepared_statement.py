@@ -36,6 +36,8 @@ class Prepared:
     numeric_placeholders: frozenset[int] = frozenset()
     #: `statement` is only a sample with dummy values, because no execution has needed all tokens yet.
     is_sample: bool = False
+    #: The major engine version in which the text's version comments were read, or '' if it has none.
+    comment_version: str = ""
 
     @property
     def sql(self) -> str:
@@ -43,7 +45,7 @@ class Prepared:
 
     def make_key(self, kinds: tuple[str, ...] | None) -> tuple[str, Hashable]:
         """Return the key in the text cache for parameters of these kinds. Use it only in the statement's database."""
-        return self.source.sql, (self.source.sql_mode, kinds)
+        return self.source.sql, (self.source.sql_mode, self.comment_version, kinds)
 
     def values(self, params: Sequence[Value]) -> Sequence[Value]:
         """Return all literals of the statement in order, with `params` in place of the ``?`` placeholders."""

@@ -140,12 +140,13 @@ class NativeStatements:
 
     def get_prepared(self, key: Key) -> _native.PreparedText:
         """Return the variants of the prepared statement that has this key for some kinds of values."""
-        sql, (sql_mode, _) = key[:2]
+        sql, (sql_mode, comment_version, _) = key[:2]
         database = self._environment[0]
         if sql not in self._opened:
             self._planning.memory.add(ENTRY_BYTES + 3 * len(sql))
             self._opened.add(sql)
-        return self.cache.open_prepared(encode_text(str(sql)), encode_text(f"{database}\0{sql_mode}\0"))
+        context = f"{database}\0{sql_mode}\0{comment_version}\0"
+        return self.cache.open_prepared(encode_text(str(sql)), encode_text(context))
 
     def refine(self, key: Key, values: Sequence[Value]) -> Key:
         """Return the key of the variant for these literals or bound values."""

@@ -65,6 +65,7 @@ def record_source(ctx: SessionContext, source: StatementSource) -> None:
 async def prepare(planning: Planning, ctx: SessionContext, source: StatementSource) -> Prepared:
     """Validate a statement and determine its result columns, using dummy values for the parameters."""
     sql, mode = source.sql, parse_sql_mode(source.sql_mode)
+    comment_version = planning.catalog.major_version if "/*!" in sql else ""
     # If some question mark is no placeholder, the core finds no sample.
     count = sql.count("?")
     planned = await _try_plan_sample(planning, ctx, sql, mode, count)
@@ -75,6 +76,7 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
     if statement.type not in PREPARABLE:
         raise syntax_error(statement.text, 0)
     prepared = Prepared(source, statement, count if sample else statement.param_count, is_sample=sample is not None)
+    prepared.comment_version = comment_version
     if statement.type in _PLANNED and (planned := planned or await _try_plan_probe(planning, ctx, statement)):
         probe, (cached, values) = planned
         planning.check_privileges(ctx, cached)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 
+import mysql.connector
 import pymysql
 import pytest
 
@@ -59,6 +60,24 @@ def test_version_comments_change_in_cached_statements_but_not_in_definitions(ser
     assert query(admin, "SELECT /*!804007*/") == [(7,)]
     digests = query(admin, "SELECT digest_text FROM performance_schema.events_statements_summary_by_digest")
     assert any("`t` WHERE `id` = ? + ?" in text for (text,) in digests)
+
+
+def test_statements_prepared_in_different_versions_share_no_plan(server, admin):
+    query(admin, "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)")
+    sql = "SELECT id FROM t WHERE id = ? /*!80400 + 1 */"
+
+    def execute(cursor):
+        cursor.execute(sql, (1,))
+        return cursor.fetchall()[0][0]
+
+    options = {"user": "admin", "database": "d", "ssl_disabled": True, "autocommit": True, "use_pure": True}
+    with mysql.connector.connect(host="127.0.0.1", port=server.port, **options) as connection:
+        old = connection.cursor(prepared=True)
+        assert [execute(old) for _ in range(5)] == [1] * 5
+        change_version(server)
+        for _ in range(3):
+            new = connection.cursor(prepared=True)
+            assert [execute(cursor) for cursor in [old] * 5 + [new] * 5] == [1] * 5 + [2] * 5
 
 
 def test_logs_read_version_comments_as_the_server_does():
