@@ -3,10 +3,11 @@
 Where no spelling suits both versions, the text has both. MySQL 8.4 runs the version comment, in which ``#`` hides the
 rest of the line. MySQL 8.0 skips both version comments, and runs the text between them::
 
-    /*!80200 SHOW REPLICAS#old*/SHOW SLAVE HOSTS/*!99999
-    */
+    /*!80200 #old*/SHOW SLAVE HOSTS/*!99999
+    SHOW REPLICAS*/
 
-The word after ``#`` says which spelling the client has written.
+The word after ``#`` says which spelling the client has written. The spelling for 8.4 comes last because MySQL stores
+the ``#`` comment in a program's body. At the end of the body, it would hide the delimiter that mysqldump appends.
 """
 
 from __future__ import annotations
@@ -38,7 +39,9 @@ _GRANT_OPTION = "WITH GRANT OPTION"
 _FOR_84 = {**_REMOVED_STATEMENTS, "SET_USER_ID": "SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER"}
 _FOR_80 = {**_ADDED_STATEMENTS, **dict.fromkeys(_ADDED_PRIVILEGES, "USAGE"), _GRANT_OPTION: ""}
 _SOURCE_OPTION = re.compile(r"MASTER_LOG_(FILE|POS)")
-_ALTERNATIVES = re.compile(r"/\*!80200 ([\w ,.`]+)#(old|new)\*/([\w ]*)/\*!99999\n\*/")
+#: MySQL reads a reserved word as a name directly after a dot, or directly before a dot and an unquoted name.
+_NAME_PART = re.compile(r"(?<=\.)|\w+\.[\w$]")
+_ALTERNATIVES = re.compile(r"/\*!80200 #(old|new)\*/([\w ]*)/\*!99999\n([\w ,.`]+)\*/")
 #: The index of a first token, the number of tokens, and the text that replaces them.
 _Edit = tuple[int, int, str]
 
@@ -47,7 +50,7 @@ def make_portable(sql: str, *, stores_text: bool, backslash_escapes: bool = True
     """Return the text to log. `stores_text` says that the statement defines a view or a stored program."""
     tokens = tokenize(sql, backslash_escapes=backslash_escapes)
     words = [token.upper if token.kind in ("word", "op") else "" for token in tokens]
-    edits = list(_quote_reserved(tokens, words, stores_text))
+    edits = list(_quote_reserved(sql, tokens, words, stores_text))
     if words[0] in ("GRANT", "REVOKE"):
         edits += _adapt_privileges(tokens, words)
     elif stores_text:
@@ -64,7 +67,7 @@ def restore_original(sql: str) -> str:
     """Return the spellings that the client has written. Other comments stay, so none can hide SQL from the source."""
 
     def restore(match: re.Match[str]) -> str:
-        written = match[1] if match[2] == "new" else match[3]
+        written = match[3] if match[1] == "new" else match[2]
         return written if _format_alternatives(written) == match[0] else match[0]
 
     return _ALTERNATIVES.sub(restore, sql)
@@ -73,23 +76,23 @@ def restore_original(sql: str) -> str:
 def _format_alternatives(written: str) -> str:
     upper = written.upper()
     if upper in _FOR_80:
-        return f"/*!80200 {written}#new*/{_FOR_80[upper]}/*!99999\n*/"
+        return f"/*!80200 #new*/{_FOR_80[upper]}/*!99999\n{written}*/"
     if upper in _RESERVED_IN_84:
         new = f"`{written}`"
     elif _SOURCE_OPTION.fullmatch(upper):
         new = upper.replace("MASTER_", "SOURCE_")
     else:
         new = _FOR_84.get(upper, written)
-    return f"/*!80200 {new}#old*/{written}/*!99999\n*/"
+    return f"/*!80200 #old*/{written}/*!99999\n{new}*/"
 
 
 def _offer_both(tokens: Sequence[Token], first: int, count: int = 1) -> _Edit:
     return first, count, _format_alternatives(" ".join(token.text for token in tokens[first : first + count]))
 
 
-def _quote_reserved(tokens: Sequence[Token], words: list[str], stores_text: bool) -> Iterator[_Edit]:
+def _quote_reserved(sql: str, tokens: Sequence[Token], words: list[str], stores_text: bool) -> Iterator[_Edit]:
     for at, word in enumerate(words):
-        if word not in _RESERVED_IN_84 or "." in words[at - 1 : at + 2]:
+        if word not in _RESERVED_IN_84 or _NAME_PART.match(sql, tokens[at].start):
             continue
         if words[at + 1 : at + 2] != ["UPDATE"]:  # MANUAL UPDATE is an option of a histogram.
             # In a query, quotes would also change the names of the result's columns.

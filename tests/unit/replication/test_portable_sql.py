@@ -33,6 +33,12 @@ def test_names_and_strings_stay_as_they_are(sql):
     assert make_portable(sql, stores_text=sql.startswith("CREATE")) == sql
 
 
+def test_a_reserved_qualifier_is_quoted_unless_a_plain_name_follows():
+    assert make_portable("GRANT ALL ON manual.* TO u", stores_text=False) == "GRANT ALL ON `manual`.* TO u"
+    logged = make_portable("RENAME TABLE manual.`a` TO manual.b, d. manual TO `d`.qualify", stores_text=False)
+    assert logged == "RENAME TABLE `manual`.`a` TO manual.b, d. `manual` TO `d`.qualify"
+
+
 def test_only_known_pairs_are_restored():
-    sql = "DROP VIEW /*!80200 a#old*/b/*!99999\n*/"
+    sql = "DROP VIEW /*!80200 #old*/b/*!99999\na*/"
     assert restore_original(sql) == sql
