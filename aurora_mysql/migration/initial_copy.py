@@ -152,7 +152,9 @@ def _prepare_cluster(source: Client, cluster: Client, state: State) -> Inventory
     findings = _check_source(source, cluster, inventory) + check_dependencies(source, cluster, inventory, state)
     clashes = _check_names(cluster, inventory, state)
     if cluster.ignores_case:
-        clashes += checks.check_case_collisions(list_names(source), inventory)
+        # Each exclusion becomes a filter for tables, even if it names a stored program.
+        excluded = (tuple(name.split(".", 1)) for name in state.selection.excluded)
+        clashes += checks.check_case_collisions(sorted({*list_names(source), *excluded}), inventory)
     try:
         _report([*findings, *(clashes or _create_definitions(source, cluster, inventory, state))])
     except MigrationError:

@@ -201,6 +201,7 @@ def test_both_versions_follow_the_statements_that_only_one_has(logging_pair, mys
         CREATE DATABASE shop; USE shop; CREATE USER app, clerk;
         CREATE TABLE manual (qualify INT PRIMARY KEY, parallel INT); INSERT INTO MANUAL VALUES (1, 2);
         CREATE DEFINER = source_admin VIEW v AS SELECT qualify + manual.parallel AS tablesample FROM manual;
+        CREATE DEFINER = source_admin PROCEDURE everything() SELECT manual.* FROM manual;
         CREATE DEFINER = source_admin EVENT e ON SCHEDULE EVERY 1 DAY DISABLE ON REPLICA DO SHOW BINARY LOG STATUS;
         CREATE DEFINER = source_admin PROCEDURE p(n INT) IF n THEN SHOW MASTER STATUS; ELSE
             START SLAVE; FLUSH HOSTS; RESET MASTER; SHOW SLAVE HOSTS; END IF;
@@ -219,6 +220,9 @@ def test_both_versions_follow_the_statements_that_only_one_has(logging_pair, mys
             assert server.query("SELECT grant_priv FROM mysql.user WHERE user = 'clerk'") == [("N",)]
     assert mysql.query(grants) == cluster.query(grants)
     assert mysql80.query(grants) == [("SET_USER_ID", "N")]
+    dump = run_tool("mysqldump", *log_in(mysql), "--set-gtid-purged=OFF", "--routines", "--events", "shop")
+    run_tool("mysql", *log_in(mysql), "shop", stdin=dump)
+    assert mysql.query("CALL shop.everything") == [(1, 2)]
 
     run(cluster, "SET GLOBAL gtid_mode = OFF")
     with replicate(cluster, mysql80):
@@ -262,7 +266,9 @@ def test_migrate_folds_mixed_case_names_unless_they_collide(pair, mysql, cluster
     run(mysql, script)
     start = f"{pair.url}/Shop", "--exclude=Shop.Skipped"
     assert "Shop.ITEM and Shop.Item have the same name" in pair.migrate(*start, code=1)
-    run(mysql, "DROP TABLE Shop.ITEM")
+    # The filter for an excluded program would also skip the changes of the table.
+    run(mysql, "DROP TABLE Shop.ITEM; CREATE PROCEDURE Shop.ITEM() DO 1")
+    assert "Shop.ITEM and Shop.Item have the same name" in pair.migrate(*start, "--exclude=Shop.ITEM", code=1)
     assert "lower_case_table_names is 0" in pair.migrate(*start)
     script = """CREATE TABLE Later (id SERIAL, FOREIGN KEY (id) REFERENCES Item (id)); INSERT Skipped VALUES (1);
         INSERT Item VALUES (); BEGIN; INSERT Item VALUES (50); ROLLBACK"""
