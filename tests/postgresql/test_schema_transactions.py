@@ -65,7 +65,7 @@ def count_drafts(endpoint):
 
 #: These changes are committed or rolled back by default. The other combinations need ``--exhaustive``.
 COMMITTED = ("rows first", "new tables", "savepoints", "large", "upsert")
-ROLLED_BACK = ("drop", "truncate", "settings", "snapshot", "error")
+ROLLED_BACK = ("drop", "truncate", "settings", "snapshot", "clock", "error")
 
 
 @pytest.mark.parametrize(

@@ -41,6 +41,8 @@ STATEMENTS = {
     "a row that is replaced": "REPLACE INTO k SELECT id, id DIV 2, a FROM s ORDER BY id",
     "doubles into decimals": "INSERT INTO h SELECT a, x FROM s",
 }  # fmt: skip
+#: These repeat a feature of another statement, so they need ``--exhaustive``.
+SIMILAR_STATEMENTS = {"as they are", "hidden keys", "generated numbers"}
 
 
 async def outcome(executor: Executor, session: SchemaSession, sql: str) -> Any:
@@ -59,7 +61,7 @@ async def outcome(executor: Executor, session: SchemaSession, sql: str) -> Any:
     return said, warnings, held
 
 
-@pytest.mark.parametrize("name", mark_variants(STATEMENTS, default=list(STATEMENTS)[1::2]))
+@pytest.mark.parametrize("name", mark_variants(STATEMENTS, default=STATEMENTS.keys() - SIMILAR_STATEMENTS))
 def test_bulk_insert_select_matches_a_small_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     async def work(session: SchemaSession) -> Any:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
