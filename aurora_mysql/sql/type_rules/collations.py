@@ -17,6 +17,7 @@ from aurora_mysql.catalog.collations.keys import (
     is_case_sensitive,
     is_language_collation,
 )
+from aurora_mysql.catalog.name_case import FOLDED_NAME_COLLATION
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
@@ -121,6 +122,8 @@ def collation_of(a: Typed, c: Typed) -> str | None:
     sides = [s.type for s in strings if s.type.coercible or not _is_plain_literal(s)]
     sides = [t for t in sides if t.collation and not t.coercible] or sides
     collations = [t.collation for t in sides if t.collation]
+    if collations == ["utf8mb3_general_ci", FOLDED_NAME_COLLATION]:
+        return FOLDED_NAME_COLLATION  # as in `merge_collations`
     binary = next((x for x in collations if x.endswith("_bin")), None)
     return binary or (collations[0] if collations else None)
 

@@ -7,6 +7,7 @@ from functools import reduce
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.name_case import FOLDED_NAME_COLLATION
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
 from aurora_mysql.catalog.values.zero_date import DateRules
@@ -352,6 +353,9 @@ def merge_collations(one: tuple[str, int], other: tuple[str, int]) -> tuple[str,
         return (f"{charset}_bin", 1) if rank == other_rank else one if rank > other_rank else other
     if first_level and {first, second} == {"utf8mb4_bin", "utf8mb4_0900_bin"}:  # as from ->> and JSON_VALUE
         return "utf8mb4_bin", first_level
+    if first_level and {first, second} == {FOLDED_NAME_COLLATION, "utf8mb3_general_ci"}:
+        # In MySQL, COLLATE clauses make the folded names of information_schema prevail over its other columns.
+        return FOLDED_NAME_COLLATION, first_level
     if first_level and first.endswith("_bin") != second.endswith("_bin"):
         return one if first.endswith("_bin") else other
     return f"{charset}_bin", 1

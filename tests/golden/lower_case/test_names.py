@@ -65,6 +65,26 @@ def test_protocol_commands_fold_names(server, client):
         assert b"\x03app" in connection._read_packet().get_all_data()
 
 
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT schema_name FROM schemata JOIN processlist ON db = schema_name",
+        "SELECT schema_name FROM schemata WHERE schema_name IN (SELECT UPPER(db) FROM processlist)",
+        "SELECT schema_name FROM (SELECT * FROM schemata) s JOIN (SELECT db schema_name FROM processlist) p "
+        "USING (schema_name)",
+        "SELECT table_schema FROM tables JOIN innodb_tables ON name = CONCAT(table_schema, '/', table_name)",
+        "SELECT table_schema FROM tables WHERE CONCAT(table_name, engine) = 'ITEMSinnodb'",
+        "SELECT table_schema FROM tables WHERE table_name = 'items' COLLATE utf8mb4_bin",
+        "SELECT schema_name FROM schemata, processlist WHERE db = IFNULL(schema_name, '')",
+        "SELECT schema_name FROM schemata UNION SELECT routine_name FROM routines",
+    ],
+)
+def test_names_in_information_schema_combine_with_other_collations(server, client, sql):
+    with server.connect(database="information_schema") as connection:
+        for text in (sql, in_duckdb(sql)):
+            assert ("app",) in query(connection, text)
+
+
 def test_result_columns_keep_the_spelling_of_aliases(client):
     query(client, "CREATE VIEW Vw AS SELECT * FROM ITEMS")
     sql = "SELECT items.id, al.id, vw.id, dt.id FROM ITEMS, Items Al, VW, (SELECT id FROM items) Dt"
