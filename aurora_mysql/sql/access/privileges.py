@@ -38,8 +38,8 @@ DATABASE_PRIVILEGES = TABLE_PRIVILEGES | {
     "CREATE TEMPORARY TABLES", "LOCK TABLES", "EXECUTE", "CREATE ROUTINE", "ALTER ROUTINE", "EVENT",
 }  # fmt: skip
 #: MySQL 8.4 splits SET_USER_ID into these.
-_DEFINER_PRIVILEGES = frozenset(("SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"))
-_ADDED_IN_84 = _DEFINER_PRIVILEGES | {"FLUSH_PRIVILEGES", "OPTIMIZE_LOCAL_TABLE", "TRANSACTION_GTID_TAG"}
+DEFINER_PRIVILEGES = frozenset(("SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"))
+_ADDED_IN_84 = DEFINER_PRIVILEGES | {"FLUSH_PRIVILEGES", "OPTIMIZE_LOCAL_TABLE", "TRANSACTION_GTID_TAG"}
 #: Global only, each with a GRANT OPTION of its own. Every engine version accepts all of these names.
 DYNAMIC_PRIVILEGES = _ADDED_IN_84 | frozenset(
     ("APPLICATION_PASSWORD_ADMIN", "AUDIT_ABORT_EXEMPT", "AUDIT_ADMIN", "AUTHENTICATION_POLICY_ADMIN", "BACKUP_ADMIN",
@@ -61,7 +61,7 @@ IMPLIED_BY: Mapping[str, frozenset[str]] = {
     "SESSION_VARIABLES_ADMIN": frozenset(("SYSTEM_VARIABLES_ADMIN", "SUPER")),
     "SHOW_ROUTINE": frozenset(("SELECT",)),
     "FLUSH_PRIVILEGES": frozenset(("RELOAD",)),
-    **dict.fromkeys(_DEFINER_PRIVILEGES, frozenset(("SET_USER_ID", "SUPER"))),
+    **dict.fromkeys(DEFINER_PRIVILEGES, frozenset(("SET_USER_ID", "SUPER"))),
     **dict.fromkeys(
         ("BINLOG_ADMIN", "CONNECTION_ADMIN", "REPLICATION CLIENT", "REPLICATION_SLAVE_ADMIN", "ROLE_ADMIN",
          "SET_USER_ID", "SYSTEM_VARIABLES_ADMIN", *S3_ROLES),
@@ -96,7 +96,7 @@ _PUBLIC_TABLES = frozenset(
 def translate_privileges(names: frozenset[str], version: EngineVersion) -> frozenset[str]:
     """Return the privileges that `names` mean in an engine version. A change of version rewrites no stored grant."""
     is_split = version >= MYSQL_84 and "SET_USER_ID" in names
-    return (names - {"SET_USER_ID"}) | _DEFINER_PRIVILEGES if is_split else names
+    return (names - {"SET_USER_ID"}) | DEFINER_PRIVILEGES if is_split else names
 
 
 def privileges_at_level(database: str, table: str, version: EngineVersion) -> frozenset[str]:

@@ -13,6 +13,7 @@ from aurora_mysql.sql.parse.dialect import LITERAL_COLLATION
 from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.operands import is_bare_word
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 
 #: A key in the meta of such a word: a column takes precedence over the function.
 _PREFERS_COLUMN = "prefers_column"
@@ -25,9 +26,9 @@ def is_bare_call(node: exp.Expression) -> bool:
     return is_bare_word(node) and _PREFERS_COLUMN not in node.meta
 
 
-def parse_stored_view(definition: str, catalog: Catalog, collation: str = "") -> exp.Expression:
+def parse_stored_view(definition: str, catalog: Catalog, database: str, collation: str = "") -> exp.Expression:
     """Parse the SELECT of a view in the catalog. Its string literals get the view's `collation`, if that is given."""
-    tree = fold_names(parse_one_mysql(definition), catalog)
+    tree = restore_rollup_calls(fold_names(parse_one_mysql(definition), catalog), catalog, database)
     for literal in tree.find_all(exp.Literal) if collation else ():
         if literal.is_string and not isinstance(literal.parent, exp.Introducer):
             literal.meta[LITERAL_COLLATION] = collation

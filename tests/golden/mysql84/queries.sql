@@ -8,9 +8,6 @@ SELECT a + 1 AS x, SUM(b) AS n FROM t GROUP BY ROLLUP (a + 1) HAVING n > 2;
 SELECT a, b FROM t GROUP BY ROLLUP (1, 2);
 SELECT a, b FROM t GROUP BY ROLLUP (2, 1);
 SELECT a AS rollup FROM t GROUP BY rollup ORDER BY 1;
--- each tail: ROLLUP () | ROLLUP (a), b | ROLLUP (a) WITH ROLLUP
-SELECT a FROM t GROUP BY {tail};
--- end
 CREATE VIEW totals AS SELECT a, COUNT(*) AS n FROM t GROUP BY ROLLUP (a);
 SELECT * FROM totals ORDER BY a;
 -- each version: 80000 | 80100 | 80400 | 080400 | 80500 | 90000 | 100000

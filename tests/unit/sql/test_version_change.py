@@ -160,3 +160,22 @@ def test_statements_of_mysqladmin_84(server, admin):
     with server.connect(user="ann", database=None) as ann:
         assert_fails(ann, "TRUNCATE TABLE performance_schema.host_cache", 1142)
     assert_fails(admin, "RESET REPLICA, BINARY LOGS AND GTIDS", 1235)
+
+
+def test_a_stored_function_named_rollup_is_still_called(server, admin):
+    query(admin, "CREATE TABLE t (a INT); INSERT INTO t VALUES (1), (2), (3)")
+    select = "SELECT COUNT(*) AS n FROM t GROUP BY rollup(a)"
+    assert sorted(query(admin, select)) == [(1,), (1,), (1,), (3,)]
+    for tail in (", a", " WITH ROLLUP"):
+        assert_fails(admin, select + tail, 1305)
+    query(admin, "CREATE FUNCTION rollup(a INT) RETURNS INT DETERMINISTIC RETURN a % 2")
+    query(admin, f"CREATE VIEW v AS {select}; CREATE DATABASE o; CREATE VIEW o.v AS {select}; CREATE TABLE u {select}")
+    for sql in (select, f"{select}, a > 0", "TABLE v", "TABLE o.v", "TABLE u"):
+        assert sorted(query(admin, sql)) == [(1,), (2,)], sql
+    change_version(server)
+    assert sorted(query(admin, "TABLE v")) == [(1,), (2,)]
+
+
+def test_a_part_of_set_user_id_can_be_revoked_before_the_change(admin):
+    query(admin, "CREATE USER u; GRANT SET_USER_ID ON *.* TO u; REVOKE SET_ANY_DEFINER ON *.* FROM u")
+    assert query(admin, "SHOW GRANTS FOR u")[1:] == [("GRANT ALLOW_NONEXISTENT_DEFINER ON *.* TO `u`@`%`",)]

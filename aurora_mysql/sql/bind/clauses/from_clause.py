@@ -277,7 +277,7 @@ class FromClause:
             raise mysql_error(ER.VIEW_RECURSIVE, queries.views[0].database, queries.views[0].name)
         if len(queries.views) >= MAX_VIEW_DEPTH:
             raise mysql_error(ER.VIEW_INVALID, view.database, view.name)
-        ast = parse_stored_view(view.definition, self.context.plan_ctx.catalog, view.collation)
+        ast = parse_stored_view(view.definition, self.context.plan_ctx.catalog, view.database, view.collation)
         saved = queries.database, queries.column_names
         queries.views.append(view)
         queries.database, queries.column_names = view.database, ColumnNames(ast, view.definition)

@@ -35,6 +35,8 @@ from aurora_mysql.sql.parse.tokens.statement import HintedKeyword
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 _SET_OPERATIONS: dict[str, type[Node]] = {"UNION": exp.Union, "EXCEPT": exp.Except, "INTERSECT": exp.Intersect}
+#: The node of ``GROUP BY ROLLUP (...)`` keeps the meta of the call under this key.
+ROLLUP_CALL = "rollup_call"
 
 
 def _select_all(source: Node) -> Node:
@@ -212,13 +214,16 @@ def _parse_select(cursor: GrammarCursor) -> Node:
 
 
 def _parse_group(cursor: GrammarCursor) -> Node:
-    if cursor.symbol == "ROLLUP" and cursor.peek() == "(":
-        cursor.advance()
-        return make_node(exp.Group, expressions=cursor.enclosed_list(parse_expression), rollup=[exp.Rollup()])
+    starts_with_rollup = cursor.symbol == "ROLLUP"
     group = make_node(exp.Group, expressions=cursor.comma_list(parse_group_term))
     if cursor.peek() == "ROLLUP":
         cursor.expect("WITH", "ROLLUP")
         group.args["rollup"] = [exp.Rollup()]
+    elif starts_with_rollup and len(group.expressions) == 1:
+        [call] = group.expressions
+        if isinstance(call, exp.Anonymous) and call.name.upper() == "ROLLUP" and call.expressions:
+            group.args.update(expressions=call.expressions, rollup=[exp.Rollup()])
+            group.meta[ROLLUP_CALL] = call.meta
     return group
 
 

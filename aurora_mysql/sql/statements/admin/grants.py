@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Collection
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level, routine_level
-from aurora_mysql.catalog.engine_versions import EngineVersion
+from aurora_mysql.catalog.engine_versions import MYSQL_84, EngineVersion
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import (
@@ -20,6 +20,7 @@ from aurora_mysql.sql.access.grant_rules import (
 from aurora_mysql.sql.access.privileges import (
     ALL,
     COLUMN_PRIVILEGES,
+    DEFINER_PRIVILEGES,
     DYNAMIC_PRIVILEGES,
     GLOBAL_PRIVILEGES,
     ROUTINE_PRIVILEGES,
@@ -310,6 +311,8 @@ def _subtract_privileges(held: Grant, requested: PrivilegeList, version: EngineV
         if (name, column.lower()) not in revoked and name not in requested.names and ALL not in requested.names
     )
     keep = held.grant_option and not requested.option
+    if not requested.names.isdisjoint(DEFINER_PRIVILEGES):
+        version = max(version, MYSQL_84)  # SET_USER_ID would otherwise keep granting the revoked part of it
     remaining = dataclasses.replace(
         held,
         privileges=translate_privileges(names, version) - translate_privileges(requested.names, version),

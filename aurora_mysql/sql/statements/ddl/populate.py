@@ -33,6 +33,7 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
+from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE
@@ -86,6 +87,7 @@ async def run_select(
     shape = parameterize(statement)
     tree, _ = parse_fingerprint(shape, statement.text)
     fold_names(tree, run.catalog)
+    restore_rollup_calls(tree, run.catalog, run.database)
     engine, ctx = run.engine, run.ctx
     plan_ctx = run.make_context(ctx.overlay_temporary_tables(engine.catalog), statement.text)
     plan_ctx.params = shape.params

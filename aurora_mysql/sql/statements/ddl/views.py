@@ -29,6 +29,7 @@ from aurora_mysql.sql.parse.grammar.cursor import OFFSET
 from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.portability.extensions import extension
+from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, ok_with_note
@@ -86,6 +87,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
         require_definer_privilege(plan_ctx, spec.definer)
     check_text(definition)
     tree = fold_names(parse_one_mysql(definition), plan_ctx.catalog)
+    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
     if tree.find(exp.Into) is not None:
         raise mysql_error(ER.VIEW_SELECT_CLAUSE, "INTO")
     _mark_own_tables(tree)
@@ -202,6 +204,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
 def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]:
     """Validate the SELECT. Return the view's column names and the SELECT with its stars expanded."""
     tree = fold_names(parse_one_mysql(spec.definition), run.catalog)
+    restore_rollup_calls(tree, run.catalog, run.database)
     if tree.find(exp.Parameter, exp.SessionParameter) is not None:
         raise mysql_error(ER.VIEW_SELECT_VARIABLE)
     for node in tree.find_all(exp.Table):
@@ -221,6 +224,7 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
 def _qualify_names(run: DdlRun, definition: str) -> str:
     """Add the current database to the tables and stored functions, which a view looks up in its own database."""
     tree = fold_names(parse_one_mysql(definition, with_offsets=True), run.catalog)
+    restore_rollup_calls(tree, run.catalog, run.database)
     skipped = {"dual", *(cte.alias.lower() for cte in tree.find_all(exp.CTE))}
     names: list[exp.Expression] = []
     for table in tree.find_all(exp.Table):

@@ -19,6 +19,7 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.into_targets import mark_program_targets
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
+from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import (
@@ -88,6 +89,7 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
 def _parse(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expression:
     tree, pinned = parse_fingerprint(shape, text)
     fold_names(tree, plan_ctx.catalog)
+    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
     plan_ctx.pinned_params |= pinned
     plan_ctx.placeholders = shape.placeholders
     if "/*+" in shape.key:

@@ -77,7 +77,7 @@ class FlattenedView:
 
 def parse_view_definition(view: View, catalog: Catalog) -> exp.Expression:
     """Parse the view's SELECT and qualify every table with its database."""
-    tree = parse_stored_view(view.definition, catalog, view.collation)
+    tree = parse_stored_view(view.definition, catalog, view.database, view.collation)
     cte_names = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
     for node in tree.find_all(exp.Table):
         is_stored = isinstance(node.this, exp.Identifier) and (node.this.quoted or node.name.lower() != "dual")

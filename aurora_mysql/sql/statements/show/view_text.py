@@ -33,7 +33,7 @@ def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qu
     """
     names, omitted_database = ResolvedNames(), "" if qualified else ctx.database
     try:
-        tree = parse_stored_view(view.definition, services.engine.catalog)
+        tree = parse_stored_view(view.definition, services.engine.catalog, view.database)
         try:
             describe_query(tree, _make_context(view, ctx, services), names=names)
             printer = _Printer(names, view, omitted_database)
@@ -49,7 +49,8 @@ def view_columns(view: View, ctx: SessionContext, services: InstanceServices) ->
     """Return the view's columns. For an invalid view, add warning 1356 and return none."""
     try:
         results = describe_query(
-            parse_stored_view(view.definition, services.engine.catalog), _make_context(view, ctx, services)
+            parse_stored_view(view.definition, services.engine.catalog, view.database),
+            _make_context(view, ctx, services),
         )
     except MySQLError:
         # Omit the cause, which could name tables that the user may not see.

@@ -12,7 +12,7 @@ SELECT = "SELECT current_date, `current_date`, t.current_date FROM t"
 
 
 def _find_calls(definition: str) -> list[bool]:
-    return [is_bare_call(column) for column in parse_stored_view(definition, Catalog()).find_all(exp.Column)]
+    return [is_bare_call(column) for column in parse_stored_view(definition, Catalog(), "d").find_all(exp.Column)]
 
 
 def test_a_view_of_an_earlier_release_prefers_the_column() -> None:

@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.parser import parse_fingerprint
+from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
@@ -66,6 +67,7 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
     shape = parameterize(inner)
     tree, _ = parse_fingerprint(shape, inner.text)
     fold_names(tree, plan_ctx.catalog)
+    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
     plan_ctx.params = shape.params
     plan_ctx.require(SELECT_S3_ROLE if s3_target else "FILE")
     if s3_target:

@@ -19,7 +19,7 @@ from aurora_mysql.sql.statements.show.information_schema.objects import database
 def _parse_views(services: InstanceServices, visibility: Visibility) -> Iterator[tuple[View, exp.Expression]]:
     for _, view in sorted(services.engine.catalog.views.items()):
         if visibility.can_see_table(view.database, view.name) and visibility.can_see_view_definition(view):
-            yield view, parse_stored_view(view.definition, services.engine.catalog)
+            yield view, parse_stored_view(view.definition, services.engine.catalog, view.database)
 
 
 def _view_tables(ctx: SessionContext, services: InstanceServices) -> list[Row]:
