@@ -14,6 +14,7 @@ from tests.stateful.generator import PROFILES
 from tests.stateful.script import format_script, parse_script
 from tests.support.cluster import Cluster
 from tests.support.mysql_server import MISSING, MySqlServer
+from tests.support.peer_server import WITHOUT_SYNCS
 
 pytestmark = pytest.mark.cluster
 
@@ -105,7 +106,7 @@ def test_comparison_with_mysql(cluster: Cluster, tmp_path: Path) -> None:
     """)
     # The servers have different version comments, so this script always differs.
     differing = [*waiting, *parse_script("UPDATE t SET n = LENGTH(@@version_comment), id = 1;")]
-    with closing(MySqlServer(tmp_path / "mysql")) as mysql:
+    with closing(MySqlServer(tmp_path / "mysql", options=WITHOUT_SYNCS)) as mysql:
         mysql.start()
         comparison = tester.Tester(cluster, mysql.address, warms=False)
         assert not describe(comparison.replay(waiting))
