@@ -100,7 +100,10 @@ def test_refusals_have_a_hint(servers, sql):
 def check_round(endpoint, reference, seed, *, is_warm=False):
     results = list(run_round(endpoint, reference, seed, 70, is_warm=is_warm))
     assert not [description for verdict, description in results if verdict in FAILURES]
-    assert sum(verdict in AGREEMENTS for verdict, _ in results) >= 0.9 * len(results)
+    # Some seeds choose this style, in which the endpoint refuses every write, as documented.
+    results = [(verdict, text) for verdict, text in results if "IntervalStyle = sql_standard is not" not in text]
+    others = [f"{verdict.value}: {text}" for verdict, text in results if verdict not in AGREEMENTS]
+    assert len(others) <= 0.1 * len(results), "\n".join(others)
 
 
 @pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0,)))
