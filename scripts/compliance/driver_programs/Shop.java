@@ -53,6 +53,10 @@ public class Shop {
             OUT.println(columns.getColumnTypeName(at) + " " + columns.getPrecision(at) + " " + columns.isNullable(at));
         }
         print(rows);
+        PreparedStatement single = connection.prepareStatement("SELECT ? + 0e0, CAST(0.1 AS FLOAT) = ?");
+        single.setFloat(1, 0.1f);
+        single.setFloat(2, 0.1f);
+        print(single.executeQuery());
     }
 
     static void useTransactions(Connection connection) throws SQLException {

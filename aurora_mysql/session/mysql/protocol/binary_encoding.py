@@ -86,8 +86,7 @@ def _read_value(reader: Reader, code: int, codec: str) -> Value:
     if kind == constants.TYPE_DOUBLE:
         return _check_double_param(struct.unpack("<d", reader.take(8))[0])
     if kind == constants.TYPE_FLOAT:
-        # A float parameter is compared as the decimal text it prints as, not as its binary expansion.
-        return _check_double_param(float(f"{struct.unpack('<f', reader.take(4))[0]:.9g}"))
+        return _check_double_param(struct.unpack("<f", reader.take(4))[0])
     if kind == constants.TYPE_NULL:
         return None
     if kind in (constants.TYPE_DECIMAL, constants.TYPE_NEWDECIMAL):

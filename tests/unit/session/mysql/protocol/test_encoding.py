@@ -160,6 +160,11 @@ def test_parameter_types_are_remembered() -> None:
     assert binary_encoding.read_parameters(Reader(second), 1, types, {}, "utf-8")[0] == [8]
 
 
+def test_a_float_parameter_keeps_its_exact_value() -> None:
+    payload = b"\0\0" + bytes.fromhex("cdcccc3d")
+    assert binary_encoding.read_parameters(Reader(payload), 1, (c.TYPE_FLOAT,), {}, "utf-8")[0] == [0.10000000149011612]
+
+
 def test_string_parameter_with_invalid_utf8_stays_bytes() -> None:
     types = (c.TYPE_VAR_STRING, c.TYPE_STRING)
     payload = b"\0\0" + lenenc_bytes("é".encode()) + lenenc_bytes(b"\xfe\1")
