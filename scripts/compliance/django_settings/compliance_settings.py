@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from urllib.parse import unquote, urlsplit
 
+import django
+
 if os.environ["DJANGO_COMPLIANCE_DRIVER"] == "pymysql":
     import pymysql
 
@@ -30,6 +32,8 @@ def _database(name: str) -> dict[str, object]:
 DATABASES = {"default": _database("default"), "other": _database("other")}
 SECRET_KEY = "django_tests_secret_key"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
-DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
+# From version 6, Django's tests expect its own default.
+if django.VERSION < (6,):
+    DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 USE_TZ = False
 TEST_RUNNER = "compliance_runner.RecordingRunner"
