@@ -113,7 +113,7 @@ def check_name_case(source: str, cluster: str) -> Iterator[Finding]:
 
 
 def check_case_collisions(names: Iterable[tuple[str, ...]], inventory: Inventory) -> Iterator[Finding]:
-    """Report the source's names that are equal in lower case. Excluding one is no remedy, since filters ignore case."""
+    """Report the source's names that are equal in lower case. A filter ignores case, so it would exclude both."""
     spellings = defaultdict(list)
     for name in names:
         spellings[tuple(map(lower_name, name))].append(name)

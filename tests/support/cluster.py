@@ -104,7 +104,7 @@ class Cluster:
 
     @property
     def output(self) -> str:
-        """What the last `start` has printed."""
+        """Return the output of the last `start`."""
         return "\n".join(self._lines)
 
     def address(self, endpoint: str = "cluster") -> str:

@@ -10,7 +10,7 @@ from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, ProcessInfo, pr
 #: Releases before 0.6.0 report no number of their own, so these are the most that is known about them.
 UP_TO_0_4 = "0.4 or earlier"
 UP_TO_0_5 = "0.5 or earlier"
-#: The configuration is no process, and etcd is another project's program.
+#: These entries have no release: the first is not a process, and etcd is not part of this project.
 _IGNORED = ("config", "machine.etcd")
 
 
