@@ -25,11 +25,16 @@ from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.registry import XA_TABLES
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.filters import includes_table, rewrite_database
-from aurora_mysql.replication.replica.logged_statement import build_variables, decode_sql, select_statements
+from aurora_mysql.replication.replica.logged_statement import (
+    build_variables,
+    decode_sql,
+    select_statements,
+    tokenize_statement,
+)
 from aurora_mysql.replication.replica.messages import Images, Part, RowChanges, Savepoint, TableName
 from aurora_mysql.replication.replica.own_rules import is_own_key
 from aurora_mysql.replication.replica.progress import advance
-from aurora_mysql.replication.replica.renames import quote_table
+from aurora_mysql.replication.replica.spellings import SpellingGuard
 from aurora_mysql.replication.replica.state_table import StateTable
 from aurora_mysql.replication.replica.table_applier import Searches, TableApplier
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -67,8 +72,7 @@ class Applier:
     def __init__(self, executor: Executor, ctx: SessionContext, store: StateTable) -> None:
         self._executor, self._engine, self._ctx, self._store = executor, executor.engine, ctx, store
         self._tables: dict[TableName, TableApplier] = {}
-        #: The source's name for each folded name, since its last statement.
-        self._spellings: dict[str, str] = {}
+        self._spellings = SpellingGuard()
         self._tx: Transaction | None = None
         self._searches: Searches = {}
         self._savepoints: dict[bytes, Mark] = {}
@@ -93,7 +97,8 @@ class Applier:
             if self._tables[name].table is not table:  # The receiver may hold rows for the old definition.
                 raise StalePlanError("a replicated table was changed locally")
         elif table is not None:
-            self._refuse_second_spelling(name)
+            if self._engine.catalog.lower_case_table_names:
+                self._spellings.check_rows(name)
             plan_ctx = make_runtime_context(self._executor.services, self._ctx)
             self._tables[name] = TableApplier(table, plan_ctx, self._searches)
         return table
@@ -101,14 +106,6 @@ class Applier:
     def _find_local_name(self, database: str, table: str = "") -> TableName:
         catalog = self._engine.catalog
         return rewrite_database(self._store.state.filters, fold_name(database, catalog)), fold_name(table, catalog)
-
-    def _refuse_second_spelling(self, name: TableName) -> None:
-        """Raise 13117 if the rows of two tables would be mixed, because their names differ only in case."""
-        spelling = quote_table(name)
-        other = self._spellings.setdefault(fold_name(spelling, self._engine.catalog), spelling)
-        if other != spelling:
-            reason = f"the source has both {other} and {spelling}, but lower_case_table_names is 1 here"
-            raise mysql_error(ER.REPLICA_FATAL_ERROR, reason)
 
     async def roll_back(self) -> None:
         tx, self._tx, self._has_defined_table = self._tx, None, False
@@ -265,7 +262,6 @@ class Applier:
 
     async def _apply_statement(self, tx: Transaction, part: Part, event: Query) -> None:
         self._tables.clear()
-        self._spellings.clear()
         if event.settings.is_uncommitted_alter:
             return
         ctx, filters, variables = self._ctx, self._store.state.filters, build_variables(event)
@@ -283,7 +279,11 @@ class Applier:
                 if tx.has_writes or self._has_defined_table:
                     raise mysql_error(ER.REPLICA_FATAL_ERROR, "the statement follows other changes in its transaction")
                 self._refuse_own_children(event)
+                if catalog.lower_case_table_names:
+                    cur = await asyncio.to_thread(tokenize_statement, sql, mode, catalog)
+                    await self._spellings.check_statement(cur, event.database, self._store.state, catalog)
                 await self._run_statements(part, statements)
+                self._spellings.forget_removed(sql, filters, self._engine.catalog)
         except MySQLError as error:
             raise _add_statement(error, sql) from None
         finally:

@@ -92,6 +92,13 @@ def select_statements(sql: str, event: Query, mode: SqlMode, filters: Filters, c
     return [statement if text == statement.text else split_in_mode(text, mode)[0] for text in texts]
 
 
+def tokenize_statement(sql: str, mode: SqlMode, catalog: Catalog) -> TokenCursor:
+    """Return the tokens of a statement that :func:`select_statements` has accepted, with the source's names."""
+    (statement,) = split_in_mode(restore_original(sql), mode, catalog.engine_version)
+    has_escapes = SqlMode.NO_BACKSLASH_ESCAPES not in mode or not is_parsed_in_mode(statement)
+    return TokenCursor.from_sql(statement.text, backslash_escapes=has_escapes)
+
+
 def _adapt_sql(sql: str, tokens: Sequence[Token], settings: QuerySettings) -> str:
     """Write into `sql` the settings that no session variable can carry."""
     words, edits = [token.upper for token in tokens], list[_Edit]()

@@ -15,8 +15,9 @@ import pymysql
 
 from aurora_mysql.binlog import commands
 from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition, supports_tags
+from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.replication.replica.messages import Connected, Request
+from aurora_mysql.replication.replica.messages import Connected, Request, TableName
 from aurora_mysql.sql.context.replica_control import SourceSettings
 from aurora_mysql.util.memory_files import create_memory_file
 from aurora_mysql.util.system_zone import identify_system_zone
@@ -36,21 +37,9 @@ class SourceConnection:
     """Wraps one connection. Its methods raise PyMySQL's errors and OSError, or 13117 for a wrong configuration."""
 
     def __init__(self, request: Request) -> None:
-        self._request, source = request, request.state.source
-        try:
-            tls, public_key = _build_tls_context(source) if source.ssl else None, _read_public_key(source)
-        except (OSError, ValueError) as error:
-            raise mysql_error(
-                ER.REPLICA_FATAL_ERROR, f"the TLS settings or the public key can't be used: {error}"
-            ) from None
-        client = pymysql.connect(
-            host=source.host, port=source.port, user=source.user, password=source.password.encode(),
-            bind_address=source.bind or None, ssl=tls, ssl_disabled=tls is None, server_public_key=public_key,
-            connect_timeout=_LOGIN_TIMEOUT_S, read_timeout=_LOGIN_TIMEOUT_S, write_timeout=_LOGIN_TIMEOUT_S,
-            autocommit=True, init_command="SET time_zone = '+00:00'",
-        )  # fmt: skip
+        self._request = request
         # PyMySQL has no public way to send a replication command or to read its answer.
-        self._client = cast(Any, client)
+        self._client = cast(Any, _log_in(request.state.source))
         self._socket: socket.socket = self._client._sock
         self._is_mariadb = "mariadb" in self._client.get_server_info().lower()
         self._unread = bytearray()
@@ -144,6 +133,35 @@ class SourceConnection:
                 raise ConnectionError("the source ended the stream")
             yield packet[1:]
         del self._unread[:start]
+
+
+def list_case_sensitive_names(source: SourceSettings, names: list[TableName]) -> list[TableName] | None:
+    """Return the source's databases, and its tables that resemble `names`. Return None if the source ignores case."""
+    with _log_in(source) as client, client.cursor() as cursor:
+        cursor.execute("SELECT @@lower_case_table_names")
+        if cursor.fetchone() != (0,):
+            return None
+        cursor.execute(
+            "SELECT schema_name, '' FROM information_schema.schemata UNION ALL "
+            "SELECT table_schema, table_name FROM information_schema.tables WHERE LOWER(table_name) IN %s",
+            ([lower_name(table) for _, table in names],),
+        )
+        return [(database, table) for database, table in cursor.fetchall()]
+
+
+def _log_in(source: SourceSettings) -> pymysql.Connection[Any]:
+    try:
+        tls, public_key = _build_tls_context(source) if source.ssl else None, _read_public_key(source)
+    except (OSError, ValueError) as error:
+        raise mysql_error(
+            ER.REPLICA_FATAL_ERROR, f"the TLS settings or the public key can't be used: {error}"
+        ) from None
+    return pymysql.connect(
+        host=source.host, port=source.port, user=source.user, password=source.password.encode(),
+        bind_address=source.bind or None, ssl=tls, ssl_disabled=tls is None, server_public_key=public_key,
+        connect_timeout=_LOGIN_TIMEOUT_S, read_timeout=_LOGIN_TIMEOUT_S, write_timeout=_LOGIN_TIMEOUT_S,
+        autocommit=True, init_command="SET time_zone = '+00:00'",
+    )  # fmt: skip
 
 
 def _read_public_key(source: SourceSettings) -> bytes | None:
