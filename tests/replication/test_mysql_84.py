@@ -53,7 +53,7 @@ def cluster(tmp_path_factory):
 @pytest.fixture(scope="module")
 def mysql(tmp_path_factory):
     with run_source("mysql84", tmp_path_factory.mktemp("mysql84")) as server:
-        run(server, "CREATE USER replicator")
+        run(server, "SET sql_log_bin = 0; CREATE USER replicator; GRANT REFERENCES ON *.* TO replicator")
         yield server
 
 
@@ -251,10 +251,38 @@ def test_a_dump_with_tags_loads_and_names_are_folded_for_rows_statements_and_fil
     assert cluster.query(f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{read_gtids(mysql)}', 30)") == [(0,)]
     assert (cluster.query("SHOW TABLES FROM shop"), cluster.query("SHOW TRIGGERS FROM shop")) == ([("article",)], [])
     assert run(cluster, "SELECT * FROM SHOP.ARTICLE", user="app", password="p") == [(7,)]
-    script = "CREATE TABLE IF NOT EXISTS article (id INT); INSERT Article VALUES (1); INSERT article VALUES (2)"
+    script = """SET sql_log_bin = 0; CREATE TABLE article (id INT); SET sql_log_bin = 1;
+        INSERT Article VALUES (1); CREATE TABLE other (a INT); INSERT article VALUES (2)"""
     run(mysql, script, database="Shop")
     with pytest.raises(AssertionError, match="the source has both"):
         wait_until_applied(mysql, cluster)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "DROP TABLE IF EXISTS missing, Shop.ITEM",
+        "CREATE TABLE IF NOT EXISTS ITEM (id INT)",
+        "DROP DATABASE IF EXISTS SHOP",
+        "CREATE OR REPLACE VIEW ITEMS AS SELECT 2",
+        "UPDATE Item SET id = 2; UPDATE Item SET id = 1; CREATE TABLE b (a INT); DROP TABLE IF EXISTS ITEM; "
+        "RENAME TABLE Item TO Article",
+    ],
+    ids=["drop", "create", "database", "view", "renamed since"],
+)
+def test_a_conditional_statement_spares_a_name_in_another_case(pair, mysql, cluster, script):
+    start_replication(mysql, cluster, auto_position=True)
+    tables = """CREATE DATABASE Shop; USE Shop; CREATE TABLE Item (a INT); DROP TABLE IF EXISTS Item;
+        CREATE TABLE Item (id INT PRIMARY KEY); CREATE TABLE IF NOT EXISTS Item (a INT); INSERT Item VALUES (1);
+        CREATE SQL SECURITY INVOKER VIEW Items AS SELECT * FROM Item"""
+    run(mysql, tables)
+    wait_until_applied(mysql, cluster)
+    run(cluster, "STOP REPLICA")
+    run(mysql, script, database="Shop")
+    run(cluster, "START REPLICA")
+    with pytest.raises(AssertionError, match="which it spells differently"):
+        wait_until_applied(mysql, cluster)
+    assert cluster.query("SELECT * FROM shop.items") == [(1,)]
 
 
 def test_migrate_folds_mixed_case_names_unless_they_collide(pair, mysql, cluster):
@@ -315,7 +343,11 @@ def test_positions_stay_valid_when_the_engine_version_changes(pair, mysql, tmp_p
         wait_until_applied(cluster, mysql)
         run(mysql, "STOP REPLICA")
         run(cluster, writes)
-        assert cluster.cli("engine-version", "8.4").returncode == 0
+        with cluster.connect() as connection:
+            connection.query("SET gtid_next = 'AUTOMATIC:unchecked'")
+            assert cluster.cli("engine-version", "8.4").returncode == 0
+            connection.query(INSERT.rstrip("; "))
+        assert "unchecked" not in read_gtids(cluster)
         run(cluster, writes)
         run(mysql, "START REPLICA")
         wait_until_applied(cluster, mysql)

@@ -24,6 +24,7 @@ from aurora_mysql.session.mysql.prepared_statements import ExportedStatements
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.sql.access.server_modes import check_online
+from aurora_mysql.sql.context.gtid_next import drop_ignored_tag
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.session_parts import ClientInfo
@@ -165,6 +166,8 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     ctx = _restore_context(connection, session)
     for name, collation in session.get("collations", {}).items():
         ctx.user_variables[name] = add_collation(ctx.user_variables[name], collation)
+    if isinstance(gtid_next := ctx.variables.get("gtid_next"), str):  # Release 0.5 has accepted any text.
+        ctx.set_variables({"gtid_next": drop_ignored_tag(gtid_next, server.services.engine.catalog)})
     check_online(server.services, ctx)
     connection.peer_host, capabilities, collation_id, expired = session["client"]
     handler = CommandHandler(Client(connection, ctx, capabilities, collation_id, password_expired=expired))

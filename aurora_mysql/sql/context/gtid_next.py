@@ -23,13 +23,17 @@ def requests_tag(value: str, catalog: Catalog) -> bool:
     return value.upper().startswith(_PREFIX) and catalog.engine_version >= MYSQL_84
 
 
+def drop_ignored_tag(value: str, catalog: Catalog) -> str:
+    """Remove a tag that engine version 8.0 ignores, because it would take effect unchecked after a change to 8.4."""
+    return "AUTOMATIC" if value.upper().startswith(_PREFIX) and not requests_tag(value, catalog) else value
+
+
 def get_session_tag(ctx: SessionContext, catalog: Catalog) -> str:
     """Return the tag of the session's GTIDs, or an empty string."""
     value = ctx.variables.get("gtid_next")
     if not isinstance(value, str) or not requests_tag(value, catalog):
         return ""
-    tag = value.removeprefix(_PREFIX)
-    return tag if TAG.fullmatch(tag) else ""  # Engine version 8.0 has accepted any text.
+    return value.removeprefix(_PREFIX)
 
 
 def validate_gtid_next(value: str, ctx: SessionContext, engine: Engine) -> str:
@@ -41,7 +45,7 @@ def validate_gtid_next(value: str, ctx: SessionContext, engine: Engine) -> str:
         if is_in_transaction(ctx):
             raise mysql_error(ER.VARIABLE_NOT_SETTABLE_IN_TRANSACTION, "gtid_next")
     if not has_tag:
-        return value
+        return drop_ignored_tag(value, engine.catalog)
     tag = value[len(_PREFIX) :].strip().lower()
     if not TAG.fullmatch(tag):
         raise mysql_error(ER.MALFORMED_GTID_SPECIFICATION, value)
