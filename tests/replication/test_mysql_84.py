@@ -272,7 +272,8 @@ def test_a_dump_with_tags_loads_and_names_are_folded_for_rows_statements_and_fil
 )
 def test_a_conditional_statement_spares_a_name_in_another_case(pair, mysql, cluster, script):
     start_replication(mysql, cluster, auto_position=True)
-    tables = """CREATE DATABASE Shop; USE Shop; CREATE TABLE Item (a INT); DROP TABLE IF EXISTS Item;
+    tables = """CREATE DATABASE Shop; USE Shop; CREATE TABLE item (a INT); INSERT item VALUES (1);
+        DROP TABLE IF EXISTS item; CREATE TABLE Item (a INT); DROP TABLE IF EXISTS Item;
         CREATE TABLE Item (id INT PRIMARY KEY); CREATE TABLE IF NOT EXISTS Item (a INT); INSERT Item VALUES (1);
         CREATE SQL SECURITY INVOKER VIEW Items AS SELECT * FROM Item"""
     run(mysql, tables)

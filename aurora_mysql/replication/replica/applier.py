@@ -69,10 +69,10 @@ _SHOWN_SQL_CHARS = 400
 class Applier:
     """Applies batches in order. After an error, `current` is the part that failed, and the caller must roll back."""
 
-    def __init__(self, executor: Executor, ctx: SessionContext, store: StateTable) -> None:
+    def __init__(self, executor: Executor, ctx: SessionContext, store: StateTable, spellings: SpellingGuard) -> None:
         self._executor, self._engine, self._ctx, self._store = executor, executor.engine, ctx, store
         self._tables: dict[TableName, TableApplier] = {}
-        self._spellings = SpellingGuard()
+        self._spellings = spellings
         self._tx: Transaction | None = None
         self._searches: Searches = {}
         self._savepoints: dict[bytes, Mark] = {}

@@ -16,6 +16,7 @@ from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.applier import TEMPORARY_ERRORS, Applier
 from aurora_mysql.replication.replica.messages import Batch, Connected, Ended, Request, TableRequest
 from aurora_mysql.replication.replica.progress import describe_failure
+from aurora_mysql.replication.replica.spellings import SpellingGuard
 from aurora_mysql.replication.replica.state_table import StateTable
 from aurora_mysql.replication.worker_process import WorkerExitedError, WorkerProcess
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
@@ -40,6 +41,7 @@ class Channel:
         self._ctx = SessionContext(self._services.processes.next_id(), INTERNAL_USER)
         self._is_waiting = False
         self._clock_offset_s = 0.0
+        self._spellings = SpellingGuard()
         self.task = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
@@ -82,7 +84,8 @@ class Channel:
         """Return the reason for stopping, whose number is 0 if the UNTIL condition was reached."""
         retries = 0
         while not self._ctx.killed:
-            applier, start = Applier(self._executor, self._ctx, self._store), self._store.state.position
+            applier = Applier(self._executor, self._ctx, self._store, self._spellings)
+            start = self._store.state.position
             try:
                 return await self._follow(applier)
             except (MySQLError, StalePlanError, WorkerExitedError) as error:
@@ -137,6 +140,7 @@ class Channel:
                     activity.is_connected, activity.failure = True, Failure()
                     activity.source_id, activity.source_uuid = message.server_id, message.server_uuid
                     self._clock_offset_s = message.clock_offset_s
+                    self._spellings.source_ignores_case = message.ignores_case
                 case Ended():
                     return message
 

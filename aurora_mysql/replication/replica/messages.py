@@ -38,6 +38,8 @@ class Connected:
     server_uuid: str
     #: Our clock minus the source's.
     clock_offset_s: float
+    #: The source's lower_case_table_names is not 0.
+    ignores_case: bool = False
 
 
 @dataclass

@@ -64,7 +64,8 @@ class SourceConnection:
                 ER.REPLICA_FATAL_ERROR, f"source and replica have the same server id, {server_id}; {advice}"
             )
         uuid = "" if self._is_mariadb else self._query("SELECT @@global.server_uuid")[0]
-        return Connected(server_id, uuid, clock_offset_s)
+        ignores_case = bool(self._query("SELECT @@lower_case_table_names")[0])
+        return Connected(server_id, uuid, clock_offset_s, ignores_case)
 
     def find_system_zone(self) -> str:
         """Return our name for the source's SYSTEM zone. Without one, statements that use the zone fail with 1298."""
@@ -135,12 +136,9 @@ class SourceConnection:
         del self._unread[:start]
 
 
-def list_case_sensitive_names(source: SourceSettings, names: list[TableName]) -> list[TableName] | None:
-    """Return the source's databases, and its tables that resemble `names`. Return None if the source ignores case."""
+def list_similar_names(source: SourceSettings, names: list[TableName]) -> list[TableName]:
+    """Return the source's databases, and its tables that resemble `names`."""
     with _log_in(source) as client, client.cursor() as cursor:
-        cursor.execute("SELECT @@lower_case_table_names")
-        if cursor.fetchone() != (0,):
-            return None
         cursor.execute(
             "SELECT schema_name, '' FROM information_schema.schemata UNION ALL "
             "SELECT table_schema, table_name FROM information_schema.tables WHERE LOWER(table_name) IN %s",

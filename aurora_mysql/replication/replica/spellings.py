@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Iterable
 
 import pymysql
@@ -13,10 +14,11 @@ from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.filters import includes_table, rewrite_database
 from aurora_mysql.replication.replica.messages import TableName
 from aurora_mysql.replication.replica.renames import quote_table
-from aurora_mysql.replication.replica.source_connection import list_case_sensitive_names
+from aurora_mysql.replication.replica.source_connection import list_similar_names
 from aurora_mysql.sql.context.replica_control import Filters, ReplicaState
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
+_RENAME = re.compile(r"\bRENAME\b", re.IGNORECASE)
 _DATABASES = ("DATABASE", "SCHEMA")
 _TABLES = ("TABLE", "TABLES", "VIEW")
 _PROGRAMS = ("PROCEDURE", "FUNCTION", "EVENT", "TRIGGER")
@@ -27,6 +29,7 @@ class SpellingGuard:
 
     def __init__(self) -> None:
         self._spellings: dict[TableName, TableName] = {}
+        self.source_ignores_case = False
 
     def check_rows(self, name: TableName) -> None:
         """Raise 13117 if the rows of two tables would be mixed."""
@@ -38,24 +41,27 @@ class SpellingGuard:
     async def check_statement(self, cur: TokenCursor, database: str, state: ReplicaState, catalog: Catalog) -> None:
         """Raise 13117 if a conditional statement would find an object here that it has not found on the source.
 
-        The log doesn't say what the statement has found, so the source's current names are read too.
+        The log doesn't say what the statement has found, so without a row event the source's current names decide.
         """
+        if self.source_ignores_case:
+            return
         names = [name for name in list_conditional_names(cur, database) if _exists(name, state.filters, catalog)]
-        if not names:
+        known = {*self._spellings.values(), *((one, "") for one, _ in self._spellings.values())}
+        _refuse_other_spellings(names, known)
+        if not (unknown := [name for name in names if name not in known]):
             return
         try:
-            current = await asyncio.to_thread(list_case_sensitive_names, state.source, names)
+            current = await asyncio.to_thread(list_similar_names, state.source, unknown)
         except (pymysql.Error, OSError) as error:
             raise StalePlanError(f"the names of the source's tables can't be read: {error}") from error
-        if current is not None:
-            known = self._spellings.values()
-            _refuse_other_spellings(names, [*current, *known, *((one, "") for one, _ in known)])
+        _refuse_other_spellings(unknown, (name for name in current if name not in names))
 
     def forget_removed(self, sql: str, filters: Filters, catalog: Catalog) -> None:
-        """Forget the names that a statement has removed. A rename may have replaced any of them."""
-        if "RENAME" in sql.upper():
-            self._spellings.clear()
-        self._spellings = {key: name for key, name in self._spellings.items() if _exists(name, filters, catalog)}
+        """Forget the names that a statement has removed, or that it may have given to another table."""
+        renames = _RENAME.search(sql) is not None
+        for key, name in list(self._spellings.items()):
+            if (renames and name[1] in sql) or not _exists(name, filters, catalog):
+                del self._spellings[key]
 
 
 def list_conditional_names(cur: TokenCursor, database: str) -> list[TableName]:

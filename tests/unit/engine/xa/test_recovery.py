@@ -24,6 +24,7 @@ from aurora_mysql.engine.xa import pieces, registry
 from aurora_mysql.errors import MySQLError, StorageError
 from aurora_mysql.replication.replica.applier import Applier
 from aurora_mysql.replication.replica.messages import Part, RowChanges
+from aurora_mysql.replication.replica.spellings import SpellingGuard
 from aurora_mysql.replication.replica.state_table import StateTable
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.process_list import ProcessList
@@ -187,7 +188,7 @@ class Replica:
 
     def __init__(self, sql: Accounts) -> None:
         self._engine, self._ctx, self._store = sql.engine, SessionContext(99, INTERNAL_USER), StateTable(sql.engine)
-        self._applier = Applier(sql.executor, self._ctx, self._store)
+        self._applier = Applier(sql.executor, self._ctx, self._store, SpellingGuard())
 
     async def apply(self, *steps: Any) -> None:
         await self._store.load(self._ctx)
