@@ -78,6 +78,7 @@ def read_catalogs(port, user):
         return {sql: {row[0] for row in query(connection, sql)} for sql in CATALOGS}
 
 
+@pytest.mark.exhaustive  # tests/golden/mysql84 compares with recorded results by default
 @pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
 def test_only_version_84_has_the_additions_to_mysqls_catalogs(mysql, tmp_path_factory):
     with temporary_mysql() as old:

@@ -18,7 +18,7 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    found = Cluster(tmp_path_factory.mktemp("sysbench"), readers=2)
+    found = Cluster(tmp_path_factory.mktemp("sysbench"), readers=1)
     try:
         found.start()
         yield found

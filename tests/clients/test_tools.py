@@ -154,7 +154,7 @@ def dump(cluster: Cluster, *arguments: str) -> str:
 @pytest.mark.parametrize(
     "options",
     [
-        ("--skip-lock-tables", "--skip-add-locks"),
+        pytest.param(("--skip-lock-tables", "--skip-add-locks"), marks=pytest.mark.exhaustive),
         ("--single-transaction", "--skip-add-locks", "--complete-insert", "--skip-extended-insert"),
     ],
 )
@@ -172,6 +172,7 @@ def test_dump_round_trip(cluster: Cluster, options: tuple[str, ...]) -> None:
     assert counts == [(2, 2)]
 
 
+@pytest.mark.exhaustive  # test_dump_round_trip has the same schema by default
 @pytest.mark.skipif(not MariaDb.available(), reason="needs a MariaDB to come from and to go back to")
 def test_mariadb_dump_round_trip(cluster: Cluster, tmp_path: Path) -> None:
     """The dump may gain only the character sets of literals. MariaDB's JSON columns are text with a CHECK."""

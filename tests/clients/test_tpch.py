@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.client, pytest.mark.cluster]
 SCALE = 0.001
 
 
+@pytest.mark.exhaustive  # tests/golden compares joins, subqueries and aggregates with MySQL by default
 @pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
 def test_results_match_mysql(tmp_path: Path) -> None:
     tables = tmp_path / "tables"

@@ -34,6 +34,7 @@ def assert_digest_on_all_instances(cluster: Cluster, expected: str, tables: tupl
             assert digest(lambda name=name: cluster.connect(name), tables) == expected, name
 
 
+@pytest.mark.exhaustive  # the next test goes back and forward by default
 def test_back_and_forward_under_load(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, config=CONFIG)
     try:

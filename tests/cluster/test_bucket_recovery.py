@@ -180,6 +180,7 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
     assert "before the earliest time" in before.stderr
 
 
+@pytest.mark.exhaustive  # tests/unit/backup/test_bucket_monitor.py has these faults by default
 def test_the_cluster_refills_its_bucket_and_leaves_another_history_alone(seaweed, tmp_path):
     def wait_for_health(is_wanted, what):
         wait_for(lambda: is_wanted(assess_health(cluster.status())["problems"]), 60, what, every_s=0.3)

@@ -39,13 +39,29 @@ def reuse_compiled_core(checkout: Path) -> None:
         script.write('install_toolchain() { :; }\ninstall_project() { link_project "$1" "$1/.venv"; }\n')
 
 
+def link_uv(checkout: Path) -> None:
+    """Give a copy of the project uv, which is faster than pip and shares its downloads with the test of Django."""
+    run_prepare('pip_install "$1" uv')
+    (checkout / ".venv/bin").mkdir()
+    (checkout / ".venv/bin/uv").symlink_to(ROOT / ".venv/bin/uv")
+
+
 @needs_programs("mysql")
-def test_the_quick_start_works_with_the_locked_dependencies(tmp_path: Path) -> None:
+@pytest.mark.parametrize("installer", ["uv", pytest.param("pip", marks=pytest.mark.exhaustive)])
+def test_the_quick_start_works_with_the_locked_dependencies(tmp_path: Path, installer: str) -> None:
     python = run_prepare(f'install_conda_python "$1" {VERSION}')
     with closing(SimulatedUser(tmp_path, ENVIRONMENT)) as user:
         reuse_compiled_core(user.checkout)
+        if installer == "uv":
+            link_uv(user.checkout)
         # Install first, so that the downloads don't count towards the time limit of the start.
-        run(user.checkout / "scripts/start", "--help", PYTHON=python, PIP_COMPILE="0")
+        run(
+            user.checkout / "scripts/start",
+            "--help",
+            PYTHON=python,
+            PIP_COMPILE="0",
+            USE_UV="1" if installer == "uv" else "",
+        )
         user.follow(ROOT / "README.md")
     installed = run(user.checkout / ".venv/bin/pip", "freeze").lower().replace("_", "-").split()
     assert set(installed) <= set((ROOT / "conf/constraints.txt").read_text().split())

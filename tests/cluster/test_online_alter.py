@@ -69,6 +69,7 @@ def test_binary_log_has_one_statement(cluster):
         cluster.query("SET PERSIST log_bin = OFF")
 
 
+@pytest.mark.exhaustive  # the next test recovers from an unfinished change by default
 def test_restore_and_backtrack_to_a_time_during_the_change(cluster, tmp_path):
     totals = cluster.query(TOTALS)
     with waiting_alter(cluster) as altering:

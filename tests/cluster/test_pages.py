@@ -5,13 +5,14 @@ from __future__ import annotations
 import shutil
 import sys
 import sysconfig
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import ROOT
+from tests.support.exhaustive import mark_variants
 from tests.support.installation import MATURIN, build_cargo_environment, lock_build
 from tests.support.simulated_user import SimulatedUser
 from tests.support.skips import require_postgresql
@@ -22,8 +23,9 @@ pytestmark = [
 ]
 
 INSTALLING_PAGES = ["README.md", "docs/start/install.md"]
+TUTORIAL = "docs/start/tutorial.md"
 #: Pages that start and stop their own clusters, in the order of a first use.
-PAGES = [*INSTALLING_PAGES, "docs/start/tutorial.md", "docs/develop/postgresql.md"]
+PAGES = [*INSTALLING_PAGES, TUTORIAL, "docs/develop/postgresql.md"]
 #: The migration guide needs a MySQL server, so tests/migration runs it.
 #: Pages that assume a running cluster. The first two need all instances up, so they precede those that fail over.
 GUIDES = [
@@ -78,21 +80,35 @@ def reader(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimulatedUser]:
         found.close()
 
 
-@pytest.mark.parametrize("page", PAGES)
-def test_documented_commands_work(reader: SimulatedUser, page: str) -> None:
-    """The order matters: the tutorial continues from the README."""
+@pytest.fixture(scope="module")
+def follow_up_to(reader: SimulatedUser) -> Callable[[str], None]:
+    """Return a function that follows the unread pages up to a given one, because each continues from the last."""
+    unread = list(PAGES)
+
+    def follow(last: str) -> None:
+        while last in unread:
+            page = unread.pop(0)
+            with lock_build() if page in INSTALLING_PAGES else nullcontext():
+                reader.follow(ROOT / page)
+
+    return follow
+
+
+@pytest.mark.parametrize("page", mark_variants(PAGES, default=["README.md"]))
+def test_documented_commands_work(follow_up_to: Callable[[str], None], page: str) -> None:
     if page == "docs/develop/postgresql.md":
         require_postgresql()
-    with lock_build() if page in INSTALLING_PAGES else nullcontext():
-        reader.follow(ROOT / page)
+    follow_up_to(page)
 
 
 @pytest.fixture(scope="module")
-def user_with_cluster(reader: SimulatedUser) -> Iterator[SimulatedUser]:
+def user_with_cluster(reader: SimulatedUser, follow_up_to: Callable[[str], None]) -> Iterator[SimulatedUser]:
+    follow_up_to(TUTORIAL)
     with reader.run_cluster():
         yield reader
 
 
+@pytest.mark.exhaustive  # other files test the guides' features by default
 @pytest.mark.parametrize("guide", GUIDES)
 def test_guide_works_on_a_running_cluster(user_with_cluster: SimulatedUser, guide: str) -> None:
     """The guides use the installation that the pages above have made."""

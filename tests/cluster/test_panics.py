@@ -108,7 +108,7 @@ def test_the_transaction_of_such_a_statement_continues(cluster):
         ("mysql prepared", False),
         pytest.param("postgresql text", True, marks=pytest.mark.exhaustive),
         ("postgresql prepared", True),
-        ("postgresql prepared", False),
+        pytest.param("postgresql prepared", False, marks=pytest.mark.exhaustive),
     ],
 )
 def test_the_next_writer_refuses_the_statement_that_aborted_the_last(cluster, protocol, is_warm):

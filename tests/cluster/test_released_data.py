@@ -117,7 +117,11 @@ def unpack(archive: Path, directory: Path) -> tuple[str, dict[str, Any]]:
     return name, json.loads(archive.with_name(f"{name}.json").read_text())
 
 
-@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}/{path.name}")
+@pytest.mark.parametrize(
+    "archive",
+    mark_variants(ARCHIVES, default={*ARCHIVES} - {RELEASED / "c8aa619/plain.tar.zst"}),
+    ids=lambda path: f"{path.parent.name}/{path.name}",
+)
 def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
     name, seen = unpack(archive, tmp_path)
     key, config = tmp_path / "local.key", ""

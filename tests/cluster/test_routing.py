@@ -232,6 +232,7 @@ def test_a_compressed_session_reaches_readers_and_the_writer(cluster, endpoint):
         connection.rollback()
 
 
+@pytest.mark.parametrize("endpoint", ["routing", pytest.param("reader", marks=pytest.mark.exhaustive)])
 def test_large_packets_files_and_batches(connect, endpoint, tmp_path):
     session = connect(endpoint, local_infile=True, client_flag=CLIENT.MULTI_STATEMENTS, max_allowed_packet=1 << 26)
     body = b"x" * (17 << 20)

@@ -26,7 +26,8 @@ def output(machine: Container, commands: str) -> str:
     return done.stdout
 
 
-def test_service_survives_crash_upgrade_and_reboot(tmp_path: Path) -> None:
+@pytest.mark.parametrize("upgrades", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
+def test_service_survives_crash_upgrade_and_reboot(tmp_path: Path, upgrades: bool) -> None:
     pages = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*/*.md"), key=lambda page: page.name)]
     packages, install, upgrade = (
         block.commands.replace("$PWD/build", str(CARGO_TARGET_DIR))
@@ -47,7 +48,8 @@ def test_service_survives_crash_upgrade_and_reboot(tmp_path: Path) -> None:
         adopted = "grep adopted /var/lib/aurora-mysql/data/log/supervisor.log; systemctl is-active aurora-mysql"
         wait_for(lambda: machine.run(adopted).returncode == 0, 60, "the next supervisor", every_s=0.2)
 
-        output(machine, f"cd /srv/checkout\n{upgrade}")
+        if upgrades:
+            output(machine, f"cd /srv/checkout\n{upgrade}")
         assert output(machine, count) == "2\n"
         machine.shut_down()
         machine.boot()

@@ -94,6 +94,7 @@ def test_random_tables_survive_a_crash(cluster: Cluster) -> None:
     assert read_all() == before
 
 
+@pytest.mark.exhaustive  # tests/golden compares with MySQL's recorded results by default
 @pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
 def test_comparison_with_mysql(cluster: Cluster, tmp_path: Path) -> None:
     waiting = parse_script("""

@@ -194,12 +194,15 @@ def run_example(directory: Path, *arguments: str) -> str:
     return done.stdout
 
 
-def test_the_pytest_example_passes_with_xdist(tmp_path: Path) -> None:
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.exhaustive)])
+def test_the_pytest_example_passes_with_xdist(tmp_path: Path, workers: int) -> None:
     pytest.importorskip("sqlalchemy")
-    # "each" runs both tests on both workers. The tests create the same table, so they need the reset between them.
-    assert "4 passed" in run_example(tmp_path, "-m", "pytest", "-p", "xdist.plugin", "-n", "2", "--dist", "each")
+    # "each" runs both tests on every worker. The tests create the same table, so they need the reset between them.
+    output = run_example(tmp_path, "-m", "pytest", "-p", "xdist.plugin", "-n", str(workers), "--dist", "each")
+    assert f"{2 * workers} passed" in output
 
 
+@pytest.mark.exhaustive  # the pytest example runs by default
 @needs_mysqlclient
 def test_the_django_example_runs(tmp_path: Path) -> None:
     run_example(tmp_path, "django_example.py")

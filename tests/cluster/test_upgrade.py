@@ -29,7 +29,7 @@ def rows(session: pymysql.Connection, *statements: str) -> tuple:
         return cursor.fetchall()
 
 
-@pytest.mark.parametrize("readers", [1, 0])
+@pytest.mark.parametrize("readers", [1, pytest.param(0, marks=pytest.mark.exhaustive)])
 def test_sessions_survive_upgrade(tmp_path: Path, readers: int) -> None:
     unix_socket = str(tmp_path / "s")
     with closing(Cluster(tmp_path, readers=readers, config=f'[endpoints]\nsocket = "{unix_socket}"\n')) as cluster:

@@ -139,6 +139,7 @@ def check_native_commit_on_full_disks(cluster: Cluster) -> None:
         assert cluster.query(select, endpoint) == expected[:-1]
 
 
+@pytest.mark.exhaustive  # test_full_disk_recovery.py fills the only disk by default
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
 def test_all_copies_on_one_full_disk(tmp_path: Path) -> None:
     """Use the default layout. Reads and statements that free space must work while the disk is full."""

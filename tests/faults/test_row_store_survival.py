@@ -89,6 +89,7 @@ def assert_verified(cluster: Cluster) -> None:
             assert not k or cluster.query(by_index, endpoint) == cluster.query(by_scan, endpoint)
 
 
+@pytest.mark.exhaustive  # tests/unit/engine/rowstore/test_restart.py has crashes and schema changes by default
 def test_stores_survive_kills_failovers_and_schema_changes(cluster: Cluster) -> None:
     rng = random.Random(1)
     cluster.stop()

@@ -14,6 +14,7 @@ from tests.support.ledger import Ledger
 pytestmark = pytest.mark.fault
 
 
+@pytest.mark.exhaustive  # other files test these faults one at a time by default
 def test_storage_faults_cause_no_client_errors(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, readers=1, config=CONFIG)
     try:

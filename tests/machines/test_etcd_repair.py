@@ -133,6 +133,7 @@ def test_a_member_with_damaged_files_is_rebuilt(fleet: Fleet, damage: Callable[[
     assert writer.status()["volume"]["epoch"] == epoch, "the writer is not disturbed"
 
 
+@pytest.mark.exhaustive  # the test above rebuilds a member by default
 def test_a_member_restored_from_an_old_copy_is_rebuilt(fleet: Fleet, tmp_path: Path) -> None:
     """The copy is of the whole `machine` directory, from before the last rebuild."""
     writer, restored, other = writer_and_others(fleet)

@@ -26,6 +26,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 #: Two clusters on three machines keep a small host busy, which must not cause failovers.
 CONFIG = "[manager]\nenabled = true\n[failover]\nmachine_timeout_s = 3\n"
+SHOP = {"DBClusterIdentifier": "shop", "Engine": "aurora-mysql"}
 
 
 class Api:
@@ -106,8 +107,31 @@ def test_every_machine_serves_the_same_state(api):
     assert api.read_variables(3) == api.variables
 
 
-def check_clone_and_backtrack(api, cluster):
+def create_shop(api):
+    master = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD}
+    api.retry(2, "rds", "create_db_cluster", **SHOP, **master, DatabaseName="shop", BacktrackWindow=3600)
+    for name in ("shop-1", "shop-2"):
+        api.retry(2, "rds", "create_db_instance", **SHOP, DBInstanceIdentifier=name, DBInstanceClass="db.t3.medium")
+    cluster = api.wait_for_instances(2, ["available"] * 2)
+    api.query(3, cluster, "CREATE TABLE shop.item AS SELECT 7 AS id")
+    return cluster
+
+
+def list_manager_dirs(api):
+    return [ManagerDir(DataDir(host.data_dir)) for host in api.fleet.hosts.values()]
+
+
+def wait_for_deletion(api):
+    managers = list_manager_dirs(api)
+    wait_for(
+        lambda: not any(any(one.clusters.iterdir()) for one in managers), 120, "all machines to delete the cluster"
+    )
+
+
+@pytest.mark.exhaustive  # tests/manager/test_backups.py clones and backtracks on one machine by default
+def test_a_cluster_is_cloned_and_backtracked(api):
     """Insert a row, clone the cluster, and backtrack the original to the time before the row."""
+    cluster = create_shop(api)
     before = datetime.now(UTC)
     api.query(1, cluster, "INSERT INTO shop.item VALUES (9)")
     source = {"SourceDBClusterIdentifier": "shop", "RestoreType": "copy-on-write", "UseLatestRestorableTime": True}
@@ -127,16 +151,13 @@ def check_clone_and_backtrack(api, cluster):
     api.wait_for_instances(3, ["available"] * 2)
     for number in (1, 2, 3):
         assert api.query(number, cluster, "SELECT id FROM shop.item") == [(7,)]
+    api.retry(3, "rds", "delete_db_cluster", DBClusterIdentifier="shop", SkipFinalSnapshot=True, DeleteDBInstances=True)
+    wait_for_deletion(api)
+    wait_for(lambda: "shop" not in str(api.retry(3, "rds", "describe_db_clusters")), 60, "the name to be free")
 
 
 def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snapshot(api):
-    names = {"DBClusterIdentifier": "shop", "Engine": "aurora-mysql"}
-    master = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD}
-    api.retry(2, "rds", "create_db_cluster", **names, **master, DatabaseName="shop", BacktrackWindow=3600)
-    for name in ("shop-1", "shop-2"):
-        api.retry(2, "rds", "create_db_instance", **names, DBInstanceIdentifier=name, DBInstanceClass="db.t3.medium")
-    cluster = api.wait_for_instances(2, ["available"] * 2)
-    api.query(3, cluster, "CREATE TABLE shop.item AS SELECT 7 AS id")
+    cluster = create_shop(api)
     assert api.call(2, "rds", "describe_db_log_files", DBInstanceIdentifier="shop-2")["DescribeDBLogFiles"]
     [second] = api.call(2, "rds", "describe_db_instances", DBInstanceIdentifier="shop-2")["DBInstances"]
     custom = {"DBClusterEndpointIdentifier": "reports", "EndpointType": "ANY", "StaticMembers": ["shop-2"]}
@@ -148,7 +169,6 @@ def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snaps
         assert api.query(number, cluster, "SELECT @@aurora_server_id", endpoint) == [("shop-2",)]
     api.call(2, "rds", "create_db_cluster_snapshot", DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="first")
     api.wait_for_snapshot(2, "first")
-    check_clone_and_backtrack(api, cluster)
     leader, _ = api.fleet.writer()
     survivor = leader.number % 3 + 1
     api.retry(leader.number, "iam", "create_user", UserName="last")
@@ -164,16 +184,14 @@ def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snaps
     api.retry(survivor, "rds", "delete_db_cluster", DBClusterIdentifier="shop", **final)
     api.wait_for_snapshot(survivor, "final")
     leader.begin()
-    managers = [ManagerDir(DataDir(host.data_dir)) for host in api.fleet.hosts.values()]
-    wait_for(
-        lambda: not any(any(one.clusters.iterdir()) for one in managers), 120, "all machines to delete the cluster"
-    )
+    wait_for_deletion(api)
+    managers = list_manager_dirs(api)
     wait_for(
         lambda: all(len(list(one.root.glob("snapshots/*/manifest.json"))) == 2 for one in managers), 60, "the snapshots"
     )
 
-    api.retry(survivor, "rds", "restore_db_cluster_from_snapshot", **names, SnapshotIdentifier="final")
-    api.retry(2, "rds", "create_db_instance", **names, DBInstanceIdentifier="shop-1", DBInstanceClass="db.t3.medium")
+    api.retry(survivor, "rds", "restore_db_cluster_from_snapshot", **SHOP, SnapshotIdentifier="final")
+    api.retry(2, "rds", "create_db_instance", **SHOP, DBInstanceIdentifier="shop-1", DBInstanceClass="db.t3.medium")
     api.wait_for_instances(2, ["available"])
     for number in (1, 2, 3):
         assert api.query(number, cluster, "SELECT id FROM shop.item") == [(7,), (8,)]

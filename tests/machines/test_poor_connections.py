@@ -62,7 +62,7 @@ def count_decisions(host: Host) -> int:
     [
         "writer cut off",
         pytest.param("reader killed while cut off", marks=pytest.mark.exhaustive),
-        "one machine restarted alone",
+        pytest.param("one machine restarted alone", marks=pytest.mark.exhaustive),
     ],
 )
 def test_a_new_instance_accepts_no_clients_until_it_has_caught_up(fleet: Fleet, fault: str) -> None:

@@ -44,7 +44,10 @@ def test_every_machine_has_both_postgresql_endpoints(fleet: Fleet) -> None:
         assert query_postgresql(fleet, number, 5433, "SELECT pg_is_in_recovery()") == [(True,)]
 
 
-@pytest.mark.parametrize("stalled", ["the writer's machine", "the other machines", "all storage services"])
+@pytest.mark.parametrize(
+    "stalled",
+    ["the writer's machine", pytest.param("the other machines", marks=pytest.mark.exhaustive), "all storage services"],
+)
 def test_a_stall_within_the_limits_keeps_the_writer(fleet: Fleet, stalled: str) -> None:
     writer, instance = fleet.writer()
     others = [host for host in fleet.hosts.values() if host is not writer]

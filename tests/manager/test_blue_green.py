@@ -174,6 +174,7 @@ def test_a_difference_an_open_write_and_an_unlogged_change_are_reported(site):
     assert site.query("shop", MODES) == modes and site.query("shop", ACCOUNTS) == []
 
 
+@pytest.mark.exhaustive  # tests/unit/manager/test_blue_green.py crashes after every request by default
 def test_a_manager_that_is_killed_while_blue_is_read_only_completes_the_switchover(site):
     identifier, green = site.deploy("third")
     with Application(lambda: site.names.connect(site.endpoint, site.port), 1_000_000) as application:

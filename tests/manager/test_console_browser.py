@@ -77,6 +77,7 @@ def test_fail_over(manager, browser, shared_cluster):
     browser.find("#events .badge", "failover")
 
 
+@pytest.mark.exhaustive  # test_backups.py restores through the API by default
 def test_restore_to_a_point_in_time(manager, browser, cluster):
     moment = dt.datetime.now(dt.UTC).replace(tzinfo=None).isoformat(" ")
     query(cluster, "DELETE FROM shop.console")

@@ -69,6 +69,7 @@ def test_a_deployment_and_a_modification_upgrade_a_cluster(tmp_path):
         site.assert_clean_log()
 
 
+@pytest.mark.exhaustive  # tests/cluster/test_engine_version.py uses the command line by default
 def test_the_api_follows_the_command_line_and_creates_either_version(tmp_path):
     config = "[manager]\nenabled = true\n"
     with (

@@ -198,6 +198,7 @@ return data.filter((_, at) => at % 4 === 0 && `rgb(${data[at]}, ${data[at + 1]},
 """
 
 
+@pytest.mark.exhaustive  # the tests above request this page without a browser by default
 @needs_programs("chromium", "chromedriver")
 def test_select_a_range_and_a_statement_in_both_themes(manager, incident):
     with closing(Browser(manager)) as browser:

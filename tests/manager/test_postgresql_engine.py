@@ -71,6 +71,7 @@ def test_lifecycle(manager):
     wait_for(lambda: not rds.describe_db_clusters(**listed)["DBClusters"], 60, "the clusters to be deleted")
 
 
+@pytest.mark.exhaustive  # test_blue_green.py switches over with the other engine by default
 def test_a_switchover_continues_sequences_and_is_refused_after_a_new_definition(manager):
     require_postgresql()
     rds = manager.client("rds")

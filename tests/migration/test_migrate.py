@@ -22,7 +22,7 @@ from pymysql.constants import CLIENT, ER
 
 from tests.support.cluster import ROOT, Cluster, wait_for
 from tests.support.doc_blocks import Terminal, blocks
-from tests.support.source_servers import KINDS, SourceServer, run_source
+from tests.support.source_servers import SourceServer, run_source
 
 pytestmark = pytest.mark.cluster
 
@@ -191,7 +191,9 @@ def pair(request: Any, cluster: Cluster, get_source: Any, monkeypatch: pytest.Mo
 @pytest.mark.parametrize(
     "pair",
     [
-        *KINDS,
+        "mysql",
+        pytest.param("mariadb", marks=pytest.mark.exhaustive),
+        pytest.param("newest", marks=pytest.mark.exhaustive),
         pytest.param("mysql84", marks=pytest.mark.exhaustive),
         pytest.param("mysql --gtid-mode=OFF --server-id=1", marks=pytest.mark.exhaustive),
     ],
@@ -374,7 +376,8 @@ def test_mariadb_collations_and_views_move_unless_keys_collide(pair: Pair) -> No
     pair.assert_equal("SELECT * FROM shop.w ORDER BY id")
 
 
-@pytest.mark.parametrize("pair", ["mysql", pytest.param("mariadb", marks=pytest.mark.exhaustive)], indirect=True)
+@pytest.mark.exhaustive  # the test of --recopy finds a different definition by default
+@pytest.mark.parametrize("pair", ["mysql", "mariadb"], indirect=True)
 def test_comparison_names_the_definitions_that_differ(pair: Pair) -> None:
     pair.create("CREATE TABLE u (id INT PRIMARY KEY, e VARCHAR(9), UNIQUE (e))")
     pair.migrate(pair.url)
@@ -465,6 +468,7 @@ def test_failed_or_killed_cutover_is_undone(pair: Pair) -> None:
     assert (pair.source.query(ENABLED_EVENTS), pair.cluster.query(ENABLED_EVENTS)) == ([], [("running",)])
 
 
+@pytest.mark.exhaustive  # the tests above run the migration's commands by default
 def test_commands_of_the_guide_work(pair: Pair, tmp_path: Path) -> None:
     page = ROOT / "docs/operate/migrating.md"
     run(

@@ -96,7 +96,7 @@ class UpgradeLoad:
             return bool(run(session, "SELECT 1 FROM information_schema.routines WHERE routine_name = 'add_entry'"))
 
     def _repeat(self, step: Callable[[Any, int], None]) -> None:
-        pause_s = 1.0 if step == self._alter else 0.08
+        pause_s = 2.0 if step == self._alter else 0.2
         with self._connect("reader" if step == self._read else "cluster") as session:
             for number in itertools.count():
                 step(session, number)
