@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import zlib
 from collections import Counter
 from typing import Any
 
@@ -19,11 +20,16 @@ GROUPS = (
     "tests/manager/",
     "tests/postgresql/",
 )
+#: With ``--exhaustive``, these files are too long for one worker. Each is divided into this many parts.
+EXHAUSTIVE_PARTS = {"tests/golden/test_execution_paths.py": 12}
 
 
-def find_scope(nodeid: str) -> str:
-    """Return the group or the file of a test. All tests of a scope run on one worker."""
-    return next((group for group in GROUPS if nodeid.startswith(group)), nodeid.partition("::")[0])
+def find_scope(config: pytest.Config, nodeid: str) -> str:
+    """Return the group, the file or the part of a file that a test is in. All tests of a scope run on one worker."""
+    file = nodeid.partition("::")[0]
+    if file in EXHAUSTIVE_PARTS and config.getoption("exhaustive"):
+        return f"{file}::{zlib.crc32(nodeid.encode()) % EXHAUSTIVE_PARTS[file]}"
+    return next((group for group in GROUPS if nodeid.startswith(group)), file)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -31,9 +37,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Sort last, because pytest reorders tests by their fixtures' parameters, and other plugins remove tests."""
     result = yield
     durations_s = Counter[str]()
-    for file in sorted({item.nodeid.partition("::")[0] for item in items}):
-        durations_s[find_scope(file)] += get_total_s(config.rootpath, file)
-    items.sort(key=lambda item: (-durations_s[scope := find_scope(item.nodeid)], scope))
+    for scope, file in sorted({(find_scope(config, item.nodeid), item.nodeid.partition("::")[0]) for item in items}):
+        durations_s[scope] += get_total_s(config.rootpath, file)
+    items.sort(key=lambda item: (-durations_s[scope := find_scope(config, item.nodeid)], scope))
     return result
 
 
@@ -51,6 +57,6 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
     class Scheduling(LoadFileScheduling):
         def _split_scope(self, nodeid: str) -> str:
-            return find_scope(nodeid)
+            return find_scope(config, nodeid)
 
     return Scheduling(config, log)
