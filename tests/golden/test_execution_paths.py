@@ -25,7 +25,7 @@ from tests.rig.ways.effects import is_constant
 from tests.rig.ways.executors import differing_executors
 from tests.rig.ways.sessions import EXECUTION_PATHS, ExecutionPath, open_paths, with_parameters
 from tests.support.cluster import PASSWORD, Cluster
-from tests.support.exhaustive import mark_seeds
+from tests.support.exhaustive import mark_seeds, mark_variants
 
 #: The paths among which files and constant queries are divided. "routing" takes half of the files of "reader". Each of
 #: them commits a write's first execution, which test_cases.py rolls back. That test also does the repeating of "known".
@@ -115,15 +115,16 @@ def test_every_path_of_the_rotation_has_a_file_by_default() -> None:
         assert any(runs_by_default(path, way) for path in golden.themes()), way
 
 
-def test_random_queries_agree_on_all_paths(ways: dict[str, ExecutionPath]) -> None:
-    assert not [found for seed in range(3) for found in differing_statements(ways, seed, 50)]
-    assert all(way.taken > 100 for way in ways.values())
+@pytest.mark.parametrize(("seed_count", "min_taken"), mark_variants([(1, 20), (3, 100)], default=[(1, 20)]))
+def test_random_queries_agree_on_all_paths(ways: dict[str, ExecutionPath], seed_count: int, min_taken: int) -> None:
+    assert not [found for seed in range(seed_count) for found in differing_statements(ways, seed, 50)]
+    assert all(way.taken > min_taken for way in ways.values())
 
 
 @pytest.mark.parametrize(
     ("seed", "row_count"),
     [
-        (0, 10),
+        pytest.param(0, 10, marks=pytest.mark.exhaustive),
         pytest.param(1, 10, marks=pytest.mark.exhaustive),
         pytest.param(5, 10, marks=pytest.mark.exhaustive),
         (2, 4000),

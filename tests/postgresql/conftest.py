@@ -20,17 +20,15 @@ def endpoint(programs, tmp_path_factory):
 
 @pytest.fixture(scope="package")
 def reference(programs):
-    # Autovacuum would visit each of the hundreds of databases every minute.
+    # Autovacuum would visit each database every minute.
     with run_reference(autovacuum="off") as server:
         yield server
 
 
 @pytest.fixture
 def database(endpoint):
-    name = endpoint.create_database()
-    yield name
-    # Schema changes and checkpoints get slower with every table that stays behind.
-    endpoint.cluster.query(f"DROP DATABASE IF EXISTS {name}")
+    with endpoint.use_new_database() as name:
+        yield name
 
 
 @pytest.fixture
@@ -47,5 +45,5 @@ def mysql(endpoint, database):
 
 @pytest.fixture
 def oracle(reference):
-    with reference.connect(reference.create_database()) as connection:
+    with reference.use_new_database() as name, reference.connect(name) as connection:
         yield connection

@@ -198,7 +198,7 @@ SCRIPTS = {
 
 
 #: The dumps of the other scripts are compared by default, but restored only with ``--exhaustive``.
-RESTORED = ("types", "enums", "sequences", "views", "functions")
+RESTORED = ("sequences",)
 
 
 def compare_script_and_dump(pg, oracle, name):
@@ -217,7 +217,7 @@ def test_script_matches_postgresql(pg, oracle, name):
 @pytest.mark.parametrize("name", mark_variants(SCRIPTS, default=RESTORED))
 def test_script_matches_postgresql_and_its_dump_restores(endpoint, pg, oracle, name):
     dumped = compare_script_and_dump(pg, oracle, name)
-    with endpoint.connect(endpoint.create_database()) as restored:
+    with endpoint.use_new_database() as database, endpoint.connect(database) as restored:
         run_psql(restored, dumped)
         assert sorted(dump(restored).splitlines()) == sorted(dumped.splitlines())
 
@@ -294,6 +294,18 @@ def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
     assert pg.execute("SELECT b, e FROM s.t").fetchall() == [([1], "a")]
 
 
+@pytest.fixture(scope="module")
+def database_with_code(endpoint):
+    with endpoint.use_new_database() as name, endpoint.connect(name) as pg:
+        pg.execute("""
+            CREATE TABLE t (a bigint); INSERT INTO t VALUES (1); CREATE TABLE u (a bigint);
+            CREATE FUNCTION size() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM t';
+            CREATE FUNCTION wipe() RETURNS void LANGUAGE plpgsql AS 'BEGIN DROP TABLE t; END';
+            CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.a := count(*) FROM u; RETURN NEW; END';
+            CREATE TRIGGER f BEFORE INSERT ON u FOR EACH ROW EXECUTE FUNCTION f()""")
+        yield name
+
+
 @pytest.mark.parametrize(
     "sql",
     [
@@ -307,15 +319,10 @@ def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
         "DO $$ BEGIN ALTER TABLE t ENABLE ROW LEVEL SECURITY; END $$",
     ],
 )
-def test_code_that_uses_tables_is_refused(pg, sql):
-    pg.execute("""
-        CREATE TABLE t (a bigint); INSERT INTO t VALUES (1); CREATE TABLE u (a bigint);
-        CREATE FUNCTION size() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM t';
-        CREATE FUNCTION wipe() RETURNS void LANGUAGE plpgsql AS 'BEGIN DROP TABLE t; END';
-        CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.a := count(*) FROM u; RETURN NEW; END';
-        CREATE TRIGGER f BEFORE INSERT ON u FOR EACH ROW EXECUTE FUNCTION f()""")
-    assert run_statement(pg, sql) == "0A000"
-    assert pg.execute("SELECT * FROM t").fetchall() == [(1,)]
+def test_code_that_uses_tables_is_refused(endpoint, database_with_code, sql):
+    with endpoint.connect(database_with_code) as pg:
+        assert run_statement(pg, sql) == "0A000"
+        assert pg.execute("SELECT * FROM t").fetchall() == [(1,)]
 
 
 def test_objects_follow_the_accounts_privileges(endpoint, database, pg, mysql):

@@ -9,9 +9,13 @@ SETUP = """
     INSERT INTO t SELECT g, greatest(g - 990, 0), least(g / 5, 10), 'x' FROM generate_series(1, 1000) g"""
 
 
-@pytest.fixture(autouse=True)
-def table(pg):
-    pg.execute(SETUP)
+@pytest.fixture(scope="module")
+def database(endpoint):
+    """The tests share this database, so they must not change its rows."""
+    with endpoint.use_new_database() as name:
+        with endpoint.connect(name) as pg:
+            pg.execute(SETUP)
+        yield name
 
 
 def explain(connection, sql, params=None):
@@ -61,11 +65,13 @@ def test_index_ends_a_page_within_a_run_of_ties(pg, rest):
         ("WITH d AS (DELETE FROM t WHERE b = 1 RETURNING id) SELECT nextval('numbers') FROM d", "Delete on t", 5),
     ],
 )
-def test_only_analyze_has_effects_and_has_them_once(pg, sql, shown, effects):
-    assert shown in explain(pg, sql)
-    assert pg.execute("SELECT nextval('numbers')").fetchone() == (1,)
-    assert shown in explain(pg, f"ANALYSE VERBOSE {sql}")
-    assert pg.execute("SELECT currval('numbers')").fetchone() == (1 + effects,)
+def test_only_analyze_has_effects_and_has_them_once(endpoint, sql, shown, effects):
+    with endpoint.use_new_database() as name, endpoint.connect(name) as pg:
+        pg.execute(SETUP)
+        assert shown in explain(pg, sql)
+        assert pg.execute("SELECT nextval('numbers')").fetchone() == (1,)
+        assert shown in explain(pg, f"ANALYSE VERBOSE {sql}")
+        assert pg.execute("SELECT currval('numbers')").fetchone() == (1 + effects,)
 
 
 def test_plan_of_duckdb_has_its_reason_and_rows(pg):

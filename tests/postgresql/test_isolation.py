@@ -181,8 +181,9 @@ def warm_up(connection, scenario):
 
 
 def run_scenario(server, scenario, is_warm):
-    database, results, waiting = server.create_database(), [], {}
-    with ThreadPoolExecutor() as pool, ExitStack() as cleanup:
+    results = []
+    waiting = {}
+    with server.use_new_database() as database, ThreadPoolExecutor() as pool, ExitStack() as cleanup:
         sessions = {name: server.connect(database) for name in "ABC"}
         for session in sessions.values():
             cleanup.callback(session.close)

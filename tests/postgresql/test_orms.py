@@ -1,6 +1,7 @@
 """SQLAlchemy, Alembic, pandas and pgbench create and use tables as they do in PostgreSQL."""
 
 import pandas as pd
+import pytest
 import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
@@ -52,6 +53,7 @@ def test_orm_application(pg):
     assert sa.inspect(engine).get_table_names() == []
 
 
+@pytest.mark.exhaustive  # test_ddl.py has these kinds of statements, and the previous test uses Alembic
 def test_alembic_migration(pg, oracle):
     for server in (pg, oracle):
         with create_engine(server, "psycopg2").begin() as connection:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.exhaustive import mark_seeds
+from tests.support.exhaustive import mark_variants
 from tests.support.skewed_queries import SkewedTables
 
 ROWS, QUERIES, PAGE_SIZES = 2000, 16, (1, 7, 40, 300, 5000)
@@ -22,13 +22,15 @@ FORMS = [
 ]
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(6), default=[0]))
-def test_pages_lose_and_repeat_no_row(pg, mysql, seed):
+@pytest.mark.parametrize(
+    ("seed", "query_count"), mark_variants([(0, 3), *((seed, QUERIES) for seed in range(6))], default=[(0, 3)])
+)
+def test_pages_lose_and_repeat_no_row(pg, mysql, seed, query_count):
     tables, queries, plan_changes = SkewedTables(seed, ROWS), list(FORMS), 0
     for sql in tables.list_statements():
         mysql.cursor().execute(sql.replace("at INT", "at INT NOT NULL"))  # so that its indexes have PostgreSQL's order
     mysql.cursor().execute("UPDATE item SET id = UPPER(id) WHERE n < 5")  # an index has text keys in MySQL's order
-    for made in (tables.make_query() for _ in range(QUERIES)):
+    for made in (tables.make_query() for _ in range(query_count)):
         made.items, made.where = "i.id, i.n", "{} AND " + made.where.replace("%", "%%")
         queries.append(made.write("item i JOIN owner o ON o.id = i.owner" * made.is_join, limit=""))
     for sql in (query.format(CONDITION) for query in queries):

@@ -10,7 +10,7 @@ from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE, MIRR
 from tests.postgresql.fuzz.comparison import FAILURES, Case, Verdict, describe, judge, observe, observe_warm
 from tests.postgresql.fuzz.data import create_tables
 from tests.postgresql.fuzz.rounds import run_round
-from tests.support.exhaustive import mark_seeds
+from tests.support.exhaustive import mark_seeds, mark_variants
 from tests.support.postgresql import run_endpoint
 
 SECTIONS = {
@@ -18,6 +18,9 @@ SECTIONS = {
     for section in ("\n" + Path(__file__).with_name("queries.sql").read_text()).split("\n-- ")[1:]
 }
 AGREEMENTS = (Verdict.SAME, Verdict.SAME_ERROR)
+#: The numbers of random statements in a round.
+SHORT_ROUND = 25
+FULL_ROUND = 70
 
 
 @pytest.fixture(scope="module")
@@ -97,8 +100,14 @@ def test_refusals_have_a_hint(servers, sql):
     assert raised.value.diag.message_hint
 
 
-def check_round(endpoint, reference, seed, *, is_warm=False):
-    results = list(run_round(endpoint, reference, seed, 70, is_warm=is_warm))
+def mark_rounds(seeds, *, default):
+    """Return a short round of the seed `default`, and full rounds of all seeds for ``--exhaustive``."""
+    short = (default, SHORT_ROUND)
+    return mark_variants([short, *((seed, FULL_ROUND) for seed in seeds)], default=[short])
+
+
+def check_round(endpoint, reference, seed, count, *, is_warm=False):
+    results = list(run_round(endpoint, reference, seed, count, is_warm=is_warm))
     assert not [description for verdict, description in results if verdict in FAILURES]
     # Some seeds choose this style, in which the endpoint refuses every write, as documented.
     results = [(verdict, text) for verdict, text in results if "IntervalStyle = sql_standard is not" not in text]
@@ -108,16 +117,17 @@ def check_round(endpoint, reference, seed, *, is_warm=False):
 
 @pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0,)))
 def test_random_statements(endpoint, reference, seed):
-    check_round(endpoint, reference, seed, is_warm=True)
+    check_round(endpoint, reference, seed, FULL_ROUND, is_warm=True)
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(1,)))
-def test_random_statements_in_duckdb(duckdb_endpoint, reference, seed):
-    check_round(duckdb_endpoint, reference, seed)
+@pytest.mark.parametrize(("seed", "count"), mark_rounds(range(8), default=1))
+def test_random_statements_in_duckdb(duckdb_endpoint, reference, seed, count):
+    check_round(duckdb_endpoint, reference, seed, count)
 
 
-def test_random_statements_without_native_functions(reference, tmp_path, monkeypatch):
+@pytest.mark.parametrize(("seed", "count"), mark_rounds([0], default=0))
+def test_random_statements_without_native_functions(reference, tmp_path, monkeypatch, seed, count):
     monkeypatch.setenv(DUCKDB_ONLY_VARIABLE, "1")
     monkeypatch.setenv(MIRROR_ONLY_VARIABLE, "1")
     with run_endpoint(tmp_path) as endpoint:
-        check_round(endpoint, reference, 0)
+        check_round(endpoint, reference, seed, count)

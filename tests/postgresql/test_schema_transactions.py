@@ -7,6 +7,7 @@ import psycopg
 import pytest
 
 from tests.support.cluster import wait_for
+from tests.support.exhaustive import mark_variants
 from tests.support.postgresql import Endpoint, run_endpoint
 from tests.support.postgresql_scripts import assert_same_results, run_statement
 from tests.support.postgresql_tools import dump
@@ -64,8 +65,8 @@ def count_drafts(endpoint):
 
 
 #: These changes are committed or rolled back by default. The other combinations need ``--exhaustive``.
-COMMITTED = ("rows first", "new tables", "savepoints", "large", "upsert")
-ROLLED_BACK = ("drop", "truncate", "settings", "snapshot", "clock", "error")
+COMMITTED = ("rows first", "new tables", "savepoints", "upsert")
+ROLLED_BACK = ("drop", "truncate", "settings")
 
 
 @pytest.mark.parametrize(
@@ -165,11 +166,12 @@ def test_failover_keeps_committed_changes_and_drops_the_others(programs, tmp_pat
         cluster.assert_clean_logs()
 
 
-def test_backtrack_into_a_transaction_finds_the_state_before_it(programs, tmp_path):
+@pytest.mark.parametrize("row_count", mark_variants([9, 30000], default=[9]))
+def test_backtrack_into_a_transaction_finds_the_state_before_it(programs, tmp_path, row_count):
     with run_endpoint(tmp_path) as endpoint:
         database, cluster = endpoint.create_database(), endpoint.cluster
         with endpoint.connect(database) as pg:
-            pg.execute(f"{SETUP} CREATE SEQUENCE s")
+            pg.execute(f"{SETUP.replace('30000', str(row_count))} CREATE SEQUENCE s")
             before = dump_without_positions(pg)
             pg.execute(f"BEGIN; {CHANGES['columns']}; {CHANGES['large']}; DROP SEQUENCE s")
             during = dt.datetime.now(dt.UTC).isoformat()

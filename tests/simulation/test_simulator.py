@@ -25,9 +25,9 @@ def test_guarantees_hold_under_network_faults(first: int) -> None:
 
 
 @pytest.mark.parametrize("fault", ["power", "zombie", "errors", "lose", "replace", "slow"])
-def test_guarantees_hold_when_a_fault_interrupts_a_lockstep(fault: str) -> None:
-    for seed in range(5):
-        run_seed(seed, only=("lockstep", fault))
+@pytest.mark.parametrize("seed", mark_seeds(range(5), default=(0, 1)))
+def test_guarantees_hold_when_a_fault_interrupts_a_lockstep(fault: str, seed: int) -> None:
+    run_seed(seed, only=("lockstep", fault))
 
 
 def test_same_seed_replays_identically() -> None:
@@ -46,7 +46,7 @@ LOCAL_MUTATIONS = (*MUTATIONS, *JOURNAL_MUTATIONS, *LEASE_MUTATIONS)
 
 @pytest.mark.parametrize(
     "mutation",
-    mark_variants((*LOCAL_MUTATIONS, *NETWORK_MUTATIONS), default=LOCAL_MUTATIONS[::3]),
+    mark_variants((*LOCAL_MUTATIONS, *NETWORK_MUTATIONS), default=LOCAL_MUTATIONS[::6]),
     ids=lambda one: one.name,
 )
 def test_simulator_detects_injected_bug(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,6 +34,16 @@ class Server:
         self._administer(f"CREATE DATABASE {name}")
         return name
 
+    @contextmanager
+    def use_new_database(self):
+        """Drop the database afterwards, because schema changes and checkpoints get slower with every table."""
+        name = self.create_database()
+        yield name
+        self._drop_database(name)
+
+    def _drop_database(self, name):
+        self._administer(f"DROP DATABASE IF EXISTS {name} (FORCE)")
+
     def _administer(self, sql):
         with self.connect("postgres") as connection:
             connection.execute(sql)
@@ -46,6 +56,9 @@ class Endpoint(Server):
 
     def connect_mysql(self, database, **options):
         return self.cluster.connect(database=database, **{"autocommit": True, **options})
+
+    def _drop_database(self, name):
+        self._administer(f"DROP DATABASE IF EXISTS {name}")
 
     def _administer(self, sql):
         self.cluster.query(sql)

@@ -67,14 +67,17 @@ class Tester:
             )  # fmt: skip
         return self._connections[settings]
 
-    def run_round(self, only: str = "") -> Iterator[Finding]:
-        """Run each template whose text matches `only`, and yield the first fault of each case on each executor."""
-        for case in self._generator.make_round(only):
-            yield from self.run_case(case, self._random.choice(SETTINGS))
+    def run_round(self, only: str = "", duckdb_step: int = 1) -> Iterator[Finding]:
+        """Run each template whose text matches `only`, and yield the first fault of each case on each executor.
 
-    def run_case(self, case: Case, settings: str) -> Iterator[Finding]:
+        The row executor gets every case, and DuckDB one in `duckdb_step`.
+        """
+        for number, case in enumerate(self._generator.make_round(only)):
+            yield from self.run_case(case, self._random.choice(SETTINGS), in_duckdb=number % duckdb_step == 0)
+
+    def run_case(self, case: Case, settings: str, *, in_duckdb: bool = True) -> Iterator[Finding]:
         warm = (case.statements * _WARM_EXECUTIONS)[: max(len(case.statements), _WARM_EXECUTIONS)]
-        for uses_rows, statements in (("ON", warm), ("OFF", case.statements)):
+        for uses_rows, statements in (("ON", warm), ("OFF", case.statements if in_duckdb else ())):
             session = f"{settings}, aurora_memory_plans = {uses_rows}"
             for sql in statements:
                 if fault := self._find_fault(session, sql):

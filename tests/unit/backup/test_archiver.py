@@ -72,7 +72,8 @@ class World:
     def check_history(self):
         """Check every moment that the history claims to have, and return their number."""
         history = BackupHistory(self.root, CLUSTER_ID, self.writer.volume.vdl, self.store.location.backend)
-        marks = [mark for mark in self.marks if mark[0] >= history.earliest()[0]]
+        earliest_us = history.earliest()[0]
+        marks = [mark for mark in self.marks if mark[0] >= earliest_us]
         for until_us, lsn in marks:
             with history.at(until_us) as point:
                 self.check(point, lsn)

@@ -23,6 +23,7 @@ from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import Volume
 from replicas.bootstrap import open_engine
 from replicas.checkpointer import Checkpointer
+from tests.support.exhaustive import mark_variants
 from tests.support.redo_cluster import CLUSTER_ID, OPTIONS, Node, new_volume, run
 
 WINDOW = Retention(window_s=3600)
@@ -91,7 +92,8 @@ async def read_ids(target: Path, cluster: CreatedCluster) -> list[int]:
         await engine.close()
 
 
-def test_restore_to_any_point_in_time(tmp_path: Path) -> None:
+@pytest.mark.parametrize("restore_count", mark_variants([4, 12], default=[4]))
+def test_restore_to_any_point_in_time(tmp_path: Path, restore_count: int) -> None:
     async def work(writer: Node) -> None:
         chance = random.Random(5)
         instants: list[tuple[int, list[int]]] = []
@@ -104,7 +106,7 @@ def test_restore_to_any_point_in_time(tmp_path: Path) -> None:
             if chance.random() < 0.1:
                 await checkpoint(writer)
         assert len(CheckpointStore(tmp_path / "volume", CLUSTER_ID).all()) >= 3
-        for number, (until_us, expected) in enumerate(chance.sample(instants, 12)):
+        for number, (until_us, expected) in enumerate(chance.sample(instants, restore_count)):
             target = tmp_path / f"new-{number}"
             cluster = restore_to(
                 tmp_path, CLUSTER_ID, target, until_us, vdl=writer.engine.visible_lsn, link=bool(number % 2)

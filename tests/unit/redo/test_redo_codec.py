@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+import sys
+from collections.abc import Iterator, Sequence
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any
@@ -24,6 +25,16 @@ from aurora_mysql.redo.header import peek_commit_time
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange, diff_rows
 from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.storage.quorum.layout import Record
+
+
+@pytest.fixture(scope="module", autouse=True)
+def skip_search_for_constants() -> Iterator[None]:
+    """Keep newer versions of Hypothesis from parsing every imported module for sample values, which takes 20 s."""
+    with pytest.MonkeyPatch.context() as patch:
+        providers = sys.modules.get("hypothesis.internal.conjecture.providers")
+        if hasattr(providers, "is_local_module_file"):
+            patch.setattr(providers, "is_local_module_file", lambda _: False)
+        yield
 
 
 def records(parts: Sequence[bytes], *, first_lsn: int = 1, epoch: int = 1) -> list[Record]:

@@ -7,6 +7,7 @@ import logging
 import random
 from contextlib import closing
 from dataclasses import replace
+from itertools import cycle, product
 from types import SimpleNamespace
 
 import pytest
@@ -23,6 +24,7 @@ from replicas import store_transfer, warm_up
 from replicas.store_transfer import Peer, StoreSender
 from replicas.warm_up import WarmUp
 from tests.support.engine_world import until
+from tests.support.exhaustive import mark_variants
 from tests.support.restartable import with_restartable
 
 ROWS = 1500
@@ -139,8 +141,13 @@ def test_an_encrypted_store_is_copied_while_it_changes(tmp_path, monkeypatch):
     with_pair(tmp_path, work, RootKey.generate())
 
 
-@pytest.mark.parametrize("fault", ["disconnects", "revokes", "lacks redo", "has a damaged header"])
-@pytest.mark.parametrize("has_second_peer", [False, True])
+PEER_FAULTS = ("disconnects", "revokes", "lacks redo", "has a damaged header")
+
+
+@pytest.mark.parametrize(
+    ("fault", "has_second_peer"),
+    mark_variants(product(PEER_FAULTS, [False, True]), default=list(zip(PEER_FAULTS, cycle([False, True])))),
+)
 def test_a_failed_copy_falls_back_to_another_peer_or_a_build(fault, has_second_peer, tmp_path, monkeypatch, caplog):
     async def work(pair):
         writer, store = pair.writer, pair.writer.engine.row_store

@@ -20,6 +20,7 @@ from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from tests.support.engine_world import ITEMS
+from tests.support.exhaustive import mark_seeds
 
 ROWS = 3000
 
@@ -81,7 +82,7 @@ def test_one_scan_deletes_a_hundredth_of_the_table(store, applier, monkeypatch):
     assert read(store.root) == make_rows(range(60), 1) + make_rows(range(60, ROWS))
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", mark_seeds(range(2), default=[0]))
 def test_snapshots_and_lookups_match_a_model(store, applier, seed):
     dice, model, snapshots = random.Random(seed), {row[0]: row for row in make_rows(range(ROWS))}, []
     applier.sort_keys(ITEMS, "__k_code")

@@ -68,7 +68,7 @@ async def check_searches(instance, rng, names):
             assert await search_index(instance, sql) == await instance.fetch(in_duckdb(sql)), sql
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(4), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(4), default=[1]))
 def test_searches_follow_transactions_flushes_schema_changes_and_crashes(seed, tmp_path, monkeypatch):
     rng, names = random.Random(seed), set(INDEXES)
     monkeypatch.setattr(table_copy, "MAX_INLINE_ROWS", rng.choice([3, 2000]))

@@ -11,17 +11,19 @@ import pytest
 
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES, INTEGER_BITS
 from aurora_mysql.sql.functions.aggregates import WINDOW_ONLY
-from tests.support.exhaustive import mark_seeds
+from tests.support.exhaustive import mark_variants
 from tests.support.extremes.opcodes import list_opcodes
 from tests.support.extremes.templates import WINDOW_CALLS
 from tests.support.extremes.tester import Tester
 from tests.support.extremes.values import COLUMNS
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(1, 6), default=[1]))
-def test_extreme_values_give_a_result_or_a_mysql_error(tmp_path, seed):
+@pytest.mark.parametrize(
+    ("seed", "duckdb_step"), mark_variants([(1, 4), *((seed, 1) for seed in range(1, 6))], default=[(1, 4)])
+)
+def test_extreme_values_give_a_result_or_a_mysql_error(tmp_path, seed, duckdb_step):
     with closing(Tester(tmp_path, seed)) as tester:
-        findings = [str(finding)[:2000] for finding in tester.run_round()]
+        findings = [str(finding)[:2000] for finding in tester.run_round(duckdb_step=duckdb_step)]
         usage = tester.server.read_usage()
     assert not findings, "\n\n".join(findings)
     # The PostgreSQL endpoint has opcodes of its own, which test_extreme_opcodes.py calls.

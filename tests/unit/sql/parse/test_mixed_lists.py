@@ -51,7 +51,7 @@ def bound_at_once(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     return found
 
 
-@pytest.mark.parametrize("values", mark_variants(_LISTS, default=_LISTS[::3]))
+@pytest.mark.parametrize("values", mark_variants(_LISTS, default=_LISTS[::6]))
 def test_collapsed_list_matches_individual_values(values: str, monkeypatch, bound_at_once) -> None:
     async def work(session: Session) -> None:
         for column in _COLUMNS:

@@ -88,7 +88,7 @@ def test_expected_nesting_is_folded(sql: str, expected: str | None, monkeypatch:
 
 
 @pytest.mark.parametrize(
-    "name", mark_variants(sorted(nested_calls.REPEATABLE), default=sorted(nested_calls.REPEATABLE)[::4])
+    "name", mark_variants(sorted(nested_calls.REPEATABLE), default=sorted(nested_calls.REPEATABLE)[::8])
 )
 @pytest.mark.parametrize("third", mark_seeds(range(3), default=(0,)))
 def test_folded_function_gives_same_result(name: str, third: int, monkeypatch: pytest.MonkeyPatch) -> None:

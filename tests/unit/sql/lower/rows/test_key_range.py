@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import random
 from decimal import Decimal
+from itertools import cycle, product
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.run.row_query import RowQuery, through_duckdb
 from aurora_mysql.sql.statements.select.planner import plan_select
+from tests.support.exhaustive import mark_variants
 from tests.support.query_session import QuerySession, flush_constantly, parse, slow_queries
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -68,8 +70,9 @@ async def answer(q: QuerySession, plan: Plan) -> list[tuple[Any, ...]]:
         await tx.rollback()
 
 
-@pytest.mark.parametrize("large", [False, True])
-@pytest.mark.parametrize("query", QUERIES)
+@pytest.mark.parametrize(
+    ("query", "large"), mark_variants(product(QUERIES, [False, True]), default=list(zip(QUERIES, cycle([False, True]))))
+)
 def test_row_store_matches_duckdb(query: str, large: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     rng = random.Random(query)
     if large:

@@ -49,7 +49,7 @@ def statements(kind: str, value: str) -> Iterator[str]:
 
 @pytest.mark.parametrize(
     "kind",
-    mark_variants(TYPES, default=("BIGINT UNSIGNED", "DECIMAL(65,30)", "DOUBLE", "VARCHAR(20)", "BLOB", "DATETIME(6)")),
+    mark_variants(TYPES, default=("DECIMAL(65,30)", "VARCHAR(20)", "BLOB", "DATETIME(6)")),
 )
 def test_every_type_can_be_a_key(tmp_path: Path, kind: str) -> None:
     counted = ["SELECT COUNT(*), MAX(b) FROM p", "SELECT COUNT(*), MAX(b) FROM n"]
