@@ -151,9 +151,8 @@ def test_no_commit_is_lost_and_sessions_survive(
         cluster.assert_clean_logs()
 
 
-@pytest.mark.exhaustive  # the test above upgrades and then kills all processes by default
 @needs_programs("git")
-@pytest.mark.parametrize("kills_all", [False, True], ids=["writer", "all"])
+@pytest.mark.parametrize("kills_all", [False, pytest.param(True, marks=pytest.mark.exhaustive)], ids=["writer", "all"])
 def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_release, working_tree, kills_all):
     site, acknowledged = tmp_path / "site", []
     install(installed_release, site)
