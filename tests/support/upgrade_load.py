@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import itertools
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from decimal import Decimal
 from typing import Any
+
+import pymysql
 
 from tests.support.cluster import wait_for
 
 #: Opens a session on the "cluster" or the "reader" endpoint.
 Connect = Callable[[str], Any]
 
+#: An upgrade gives running statements this long to finish, and then closes their sessions.
+_DRAIN_S = 2
 _SCHEMA = (
     "CREATE DATABASE d",
     "CREATE TABLE d.entries (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(40) NOT NULL UNIQUE, n DECIMAL(12, 2))",
@@ -119,9 +124,15 @@ class UpgradeLoad:
     def _alter(self, session: Any, number: int) -> None:
         """Log schema changes, whose DuckDB statements the instances of both releases must be able to run."""
         digits, collation = ((50, "utf8mb4_general_ci"), (20, "utf8mb4_0900_ai_ci"))[number % 2]
-        run(
-            session, f"ALTER TABLE d.altered MODIFY n DECIMAL({digits}, 2), MODIFY name VARCHAR(20) COLLATE {collation}"
-        )
+        sql = f"ALTER TABLE d.altered MODIFY n DECIMAL({digits}, 2), MODIFY name VARCHAR(20) COLLATE {collation}"
+        began_s = time.monotonic()
+        try:
+            run(session, sql)
+        except pymysql.OperationalError as error:
+            # On a busy host, this statement can take longer than the old writer waits for it.
+            if error.args[0] not in (1053, 2013) or time.monotonic() - began_s < _DRAIN_S:
+                raise
+            self._stop.wait()
 
     def _read(self, session: Any, _number: int) -> None:
         ((rows,),) = run(session, "BEGIN", "SELECT COUNT(*) FROM d.entries WHERE name LIKE 'pair%'")

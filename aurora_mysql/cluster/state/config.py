@@ -298,7 +298,7 @@ class ClusterConfig:
     writer_wait_s: float = FAILOVER.add(4.0, between=(0.1, 30))
     """How long a starting instance waits for a writer before it reads the copies."""
     drain_timeout_s: float = FAILOVER.add(5.0, between=(0, _HOUR))
-    """The time that open transactions get to finish during a shutdown or a planned failover."""
+    """The time that open transactions get to finish during a shutdown. A planned failover gives at most 2 seconds."""
     machine_timeout_s: float = FAILOVER.add(0.0)
     """Another machine counts as failed after it has been silent for this long. Give 1 to 60 seconds, or 0 for twice
     `hang_timeout_s` within those limits. Raise it on overloaded hosts, at the cost of slower failovers."""
