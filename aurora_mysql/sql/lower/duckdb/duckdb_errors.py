@@ -8,7 +8,7 @@ import re
 import duckdb
 
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure
-from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error
+from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.lower.duckdb.expression import text_literal
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
@@ -48,6 +48,8 @@ def map_duckdb_error(error: duckdb.Error) -> MySQLError:
         return mysql_error(ER.SUBQUERY_NO_1_ROW)
     if "must appear in the GROUP BY clause" in text:
         return mysql_error(ER.MIX_OF_GROUP_FUNC_AND_FIELDS, 1, "")
+    if "window expressions cannot be volatile" in text:
+        return unsupported("this function in the ORDER BY of a window; compute its value in a derived table")
     if "Max expression depth limit" in text or "the UDF: RecursionError" in text:
         return stack_overrun_error()
     if isinstance(error, duckdb.OutOfMemoryException) or "the UDF: MemoryError" in text:
