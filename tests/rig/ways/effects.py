@@ -45,8 +45,12 @@ class Effects:
         self.temporary: set[str] = set()
         #: True after SET TRANSACTION, whose setting for the next transaction no extra statement may consume.
         self._next_is_set = False
+        #: True after LOCK TABLES, whose locks an extra BEGIN would release.
+        self.holds_tables = False
 
     def record(self, sql: str) -> None:
+        if verb := re.match(r"\s*(UN)?LOCK\b", sql, re.IGNORECASE):
+            self.holds_tables = not verb[1]
         if _QUERY.match(sql) or _WRITE.match(sql):
             self._next_is_set = False
         self._next_is_set |= sql.upper().startswith("SET TRANSACTION")

@@ -76,6 +76,8 @@ class ExecutionPath(Session):
 
     @property
     def _commits_each(self) -> bool:
+        if self._effects.holds_tables:
+            return False
         if self._status_is_old:
             self.connection.ping(reconnect=False)
             self._status_is_old = False
@@ -238,7 +240,7 @@ class ReaderPath(ExecutionPath):
     def _begin(self) -> None:
         super()._begin()
         self._reader.reconnect()
-        self._is_level = self._last_ran_on_reader = self._holds_tables = False
+        self._is_level = self._last_ran_on_reader = False
 
     def _send(self, sql: str) -> Observation:
         if (
@@ -249,13 +251,11 @@ class ReaderPath(ExecutionPath):
             return self._reader.run(sql)
         if reads_previous_result(sql) and self._last_ran_on_reader and sql.upper().startswith("SHOW"):
             return self._reader.run(sql)
-        only_here = _USES_SESSION_STATE.search(sql) or self._effects.temporary & words_of(sql) or self._holds_tables
+        only_here = _USES_SESSION_STATE.search(sql) or self._effects.temporary & words_of(sql)
         self._last_ran_on_reader = self._effects.only_reads(sql) and self._commits_each and not only_here
         if self._last_ran_on_reader:
             self.taken += 1
             return self._run_on_reader(sql)
-        if verb := re.match(r"\s*(UN)?LOCK\b", sql, re.IGNORECASE):
-            self._holds_tables = not verb[1]
         found = self._send_unchanged(sql)
         self._is_level = False
         if _SETTING.match(sql) and not found.error:

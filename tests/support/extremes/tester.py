@@ -73,7 +73,10 @@ class Tester:
         The row executor gets every case, and DuckDB one in `duckdb_step`.
         """
         for number, case in enumerate(self._generator.make_round(only)):
-            yield from self.run_case(case, self._random.choice(SETTINGS), in_duckdb=number % duckdb_step == 0)
+            chosen = self._random.choice(SETTINGS)
+            # The time zone decides which opcodes compute the bounds of a search for a TIMESTAMP.
+            for settings in SETTINGS if "c_timestamp BETWEEN" in case.template else [chosen]:
+                yield from self.run_case(case, settings, in_duckdb=number % duckdb_step == 0)
 
     def run_case(self, case: Case, settings: str, *, in_duckdb: bool = True) -> Iterator[Finding]:
         warm = (case.statements * _WARM_EXECUTIONS)[: max(len(case.statements), _WARM_EXECUTIONS)]
