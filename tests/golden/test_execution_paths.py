@@ -47,6 +47,7 @@ FILES_FOR_PATH = {
         "expressions/temporal_functions",
         "mysql/one_answer",
         "programs/fulltext",
+        "programs/handlers",
         "types/row_order",
     ),
 }
@@ -106,7 +107,7 @@ def test_case_matches_mysql_on_each_path(cluster: Cluster, name: str, path: Path
         answers = golden.answers(way, path, [case.statement for case in cases])
         way.reconnect()
         way.run(f"DROP DATABASE {golden.database_name(path)}")
-    wrong = list_wrong_answers(cases, answers)
+    wrong = list_wrong_answers(cases, answers, in_duckdb=name == "duckdb")
     assert not wrong, "\n".join(wrong)
 
 

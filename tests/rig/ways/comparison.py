@@ -33,7 +33,9 @@ def fold_strings(answer: Observation, sql: str) -> Observation:
     return replace(answer, rows=[[value and value.lower().rstrip() for value in row] for row in answer.rows])
 
 
-def list_wrong_answers(cases: Sequence[golden.Case], answers: Sequence[Observation | None]) -> list[str]:
+def list_wrong_answers(
+    cases: Sequence[golden.Case], answers: Sequence[Observation | None], *, in_duckdb: bool = False
+) -> list[str]:
     """Describe the answers that differ from MySQL's recorded ones in other ways than the known differences."""
     wrong = []
     for case, answer in zip(cases, answers, strict=True):
@@ -45,8 +47,14 @@ def list_wrong_answers(cases: Sequence[golden.Case], answers: Sequence[Observati
         )
         found = [d for d in golden.compare(case, answer) if not (alike and d.what == "rows")]
         known = {aspect: entry for aspect, entry in case.known.items() if not (alike and aspect == "rows")}
+        if in_duckdb:  # Its optimizer decides how often a conversion runs, and therefore how often that warns.
+            found = [d for d in found if not _is_repetition(d) or f"warning {d.place}" in known]
         wrong += [f"{sql}\n    {problem}" for problem in known_differences.problems(found, known)]
     return wrong
+
+
+def _is_repetition(difference: Difference) -> bool:
+    return (difference.what, difference.place) == ("warning", "1292") and min(difference.ours, difference.reference) > 0
 
 
 def differing_statements(ways: Mapping[str, ExecutionPath], seed: int, count: int, *, focus: str = "") -> Iterator[str]:
