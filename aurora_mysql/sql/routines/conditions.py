@@ -24,10 +24,10 @@ def _read(level: str, errno: int, sqlstate: str, message: str | None) -> RaisedC
     return RaisedCondition(level, errno, sqlstate, mysql_error(errno).message if message is None else message)
 
 
-def apply_diagnostics(frame: _native.Frame, ctx: SessionContext, unhandled_count: int) -> None:
+def apply_diagnostics(frame: _native.Frame, ctx: SessionContext) -> None:
     """Make the frame's changes to the diagnostics area. It has a handler's condition until that handler ends.
 
-    The last `unhandled_count` warnings are those of the handler's own statement, and stay even if they are equal to it.
+    The unhandled warnings of the last statement in the handler stay, even if one of them equals that condition.
     """
     is_replaced, conditions, rounded = frame.take_diagnostics()
     if is_replaced:
@@ -36,7 +36,7 @@ def apply_diagnostics(frame: _native.Frame, ctx: SessionContext, unhandled_count
         warning = Warning_("Warning" if sqlstate.startswith(("01", "02")) else level, errno, message)
         if is_replaced:
             ctx.warn(warning.level, errno, message)
-        elif ctx.warnings[:1] == [warning] and len(ctx.warnings) > unhandled_count:
+        elif ctx.warnings[:1] == [warning] and len(ctx.warnings) + len(rounded) > frame.unhandled_count:
             del ctx.warnings[0]
     for name in rounded[: MAX_WARNINGS - len(ctx.warnings)]:
         ctx.warn("Note", ER.WARN_DATA_TRUNCATED, mysql_error(ER.WARN_DATA_TRUNCATED, name, 1).message)
