@@ -22,8 +22,10 @@ from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices, StatusCounters
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.shape_list import ShapeList
 from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
+from aurora_mysql.sql.context.statistics.planning_counters import PlanningCounters
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
 from aurora_mysql.sql.functions.bootstrap import bootstrap
@@ -80,6 +82,8 @@ class Services(InstanceServices):
         self.connection_events, self.digests = ConnectionEvents(), DigestSummary()
         self.logins = LoginControls(lambda _: 0)
         self.analyses, self.cardinalities = {}, Cardinalities()
+        self.planning_counters = PlanningCounters()
+        self.shapes = ShapeList()
         self.read_offloader = None  # no readers to offload to
 
 

@@ -29,7 +29,7 @@ MAX_BYTES = 8 << 20
 _ENTRY_BYTES = 2000
 
 
-class _ResultFormat(NamedTuple):
+class ClientResultFormat(NamedTuple):
     collation: str
     deprecates_eof: bool
 
@@ -118,7 +118,7 @@ class SessionStates:
         if codec_of(get("character_set_client")) != "utf-8" or (is_tracked and tracks_every_statement(ctx)):
             return None
         collation = choose_result_collation(get("character_set_results"), get("collation_connection"))
-        results = _ResultFormat(collation, bool(capabilities & CLIENT_DEPRECATE_EOF))
+        results = ClientResultFormat(collation, bool(capabilities & CLIENT_DEPRECATE_EOF))
         if (found := self._executor.find_native_statements(ctx, results)) is None:
             return None
         statements, locking = found

@@ -20,9 +20,11 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.process_list import ProcessList
+from aurora_mysql.sql.context.shape_list import ShapeList
 from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
 from aurora_mysql.sql.context.statistics.native_statistics import NativeStatistics
+from aurora_mysql.sql.context.statistics.planning_counters import PlanningCounters
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
 from aurora_mysql.sql.parse.trees import Node
@@ -198,6 +200,8 @@ class InstanceServices:
     times: StatementTimes = field(default_factory=StatementTimes)
     statements: StatementRecorder = field(default_factory=StatementRecorder)
     digests: DigestSummary = field(default_factory=DigestSummary)
+    planning_counters: PlanningCounters = field(default_factory=PlanningCounters)
+    shapes: ShapeList = field(default_factory=ShapeList)
     run_inner: RunInner | None = None
     read_offloader: ReadOffloader | None = None
     event_runs: dict[tuple[str, str], int] = field(default_factory=dict)
@@ -223,7 +227,9 @@ class InstanceServices:
     def __post_init__(self) -> None:
         self.logins = LoginControls(self.variables.global_value)
         self.processes.get_engine_version = lambda: self.engine_version
-        self.native_statistics = NativeStatistics(self.engine, self.status, self.times, self.statements, self.digests)
+        self.native_statistics = NativeStatistics(
+            self.engine, self.status, self.times, self.statements, self.digests, self.shapes
+        )
         self.statements.before_flush = self.native_statistics.collect
         self.engine.native_commits.on_records = self.native_statistics.collect_records
         self.processes.refresh = self.engine.native.refresh_activity

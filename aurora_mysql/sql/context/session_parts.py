@@ -46,6 +46,8 @@ class ClientInfo:
     program_name: str = ""
     client_library: str = ""
     connected_at_s: float = field(default_factory=time.time)
+    #: The session has no client, and only plans listed shapes in the background.
+    is_background: bool = False
     #: The server id, host and port from COM_REGISTER_SLAVE.
     registered_replica: tuple[int, str, int] | None = None
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from aurora_mysql.core.types import NativeCounts, NativeRecord, NativeTotals
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.sql.context.shape_list import ShapeList
 from aurora_mysql.sql.context.statement_record import StatementFacts, StatementRecord
 from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
 from aurora_mysql.sql.context.statistics.statement_recorder import Client, StatementRecorder
@@ -61,6 +62,7 @@ class NativeStatistics:
     times: StatementTimes
     recorder: StatementRecorder
     digests: DigestSummary
+    shapes: ShapeList
 
     @property
     def wants_every_record(self) -> bool:
@@ -74,7 +76,7 @@ class NativeStatistics:
         for slowest, sums in core.take_totals():
             record, totals = NativeRecord(*slowest), NativeTotals(*sums)
             for count, total_s in totals.buckets:
-                self._count(record.tag, count, total_s / count)
+                self._count(record, count, total_s / count)
             if self.digests.add in self.recorder.consumers:
                 self.digests.add_totals(expand_record(record), totals, time.time())
         counts = NativeCounts(*core.take_counts())
@@ -91,10 +93,13 @@ class NativeStatistics:
             self.add_record(NativeRecord(*fields))
 
     def add_record(self, record: NativeRecord, errno: int = 0) -> None:
-        self._count(record.tag, 1, record.latency_s)
+        self._count(record, 1, record.latency_s)
         self.recorder.add(expand_record(record, errno), record.client.long_query_time_s)
 
-    def _count(self, tag: StatementTag, count: int, latency_s: float) -> None:
+    def _count(self, record: NativeRecord, count: int, latency_s: float) -> None:
+        tag: StatementTag = record.tag
+        *_, database = record.client.client
+        self.shapes.add_native_uses(database, tag.sql, count)
         for name in ("Questions", "Aurora_native_statements", tag.counter):
             self.status[name] += count
         self.times.by_kind[kind_of(tag.counter)].add(latency_s, count)

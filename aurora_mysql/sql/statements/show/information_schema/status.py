@@ -107,6 +107,8 @@ def status_rows(scope: str) -> Rows:
             **_work_status(services),
             **_engine_status(services.engine),
             **_session_status(services),
+            **services.planning_counters.list_status(),
+            "Aurora_plans_listed": len(services.shapes),
             **services.status,
             **services.cluster.status_counters(),
         }

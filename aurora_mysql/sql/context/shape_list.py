@@ -1,0 +1,184 @@
+"""The bounded list of the statement shapes that clients repeat, from which an instance builds plans in advance.
+
+Each shape has one sample command with a client's literals, so no SQL statement, log or metric may show the list.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from aurora_mysql.sql.parse.text_patterns import cut_any_length
+
+MAX_SHAPES = 20_000
+MAX_BYTES = 16 << 20
+#: One text may need plans for several literals, kinds of values, accounts or settings.
+MAX_VARIANTS = 64
+#: A shape leaves the list when others have been used this much later.
+MAX_UNUSED_S = 7 * 86_400
+#: A shape that is still used after this time is more than a burst, as from a test or a migration.
+RECURRING_AFTER_S = 10
+_ENTRY_BYTES = 400
+_MAX_UNCOUNTED_TEXTS = 512
+#: Twice as many uses rank a shape as high as a use that is this much later.
+_DOUBLING_S = 600
+#: A use changes the stored list only once in this time.
+_REVISION_INTERVAL_S = 600
+
+
+class SessionKind(NamedTuple):
+    """The state of a session that its plans and compiled statements depend on."""
+
+    account: tuple[str, str]
+    roles: tuple[tuple[str, str], ...]
+    database: str
+    variables: tuple[tuple[str, str | int | None], ...]
+    deprecates_eof: bool
+    reads_lock: bool
+
+
+class Sample(NamedTuple):
+    """A client's command. A prepared one has its COM_STMT_EXECUTE packet and the types of its parameters."""
+
+    session: SessionKind
+    sql: str
+    execution: bytes = b""
+    types: tuple[int, ...] = ()
+    #: The shape covers lists of any length.
+    is_folded: bool = False
+
+
+@dataclass(slots=True, eq=False)
+class Shape:
+    """An entry of the list. The times are Unix times, and the last two fields are local to a process."""
+
+    id: bytes
+    #: The result of :func:`hash_pattern`, by which the core's executions are counted.
+    pattern: bytes
+    sample: Sample
+    listed_s: float
+    used_s: float
+    uses: int = 1
+    #: The list's `revision` at the last change of this entry.
+    revision: int = 0
+    #: The list's `generation` in which the shape was last known to have its plan, or 0.
+    generation: int = 0
+
+    @property
+    def size_bytes(self) -> int:
+        return _ENTRY_BYTES + self.sample.sql.__sizeof__() + len(self.sample.execution) + 8 * len(self.sample.types)
+
+    @property
+    def rank(self) -> float:
+        return self.used_s + _DOUBLING_S * math.log2(self.uses)
+
+    @property
+    def is_recurring(self) -> bool:
+        return self.used_s - self.listed_s >= RECURRING_AFTER_S
+
+
+def hash_value(value: object) -> bytes:
+    """Return a hash of plain data that is the same in every process."""
+    return hashlib.blake2b(ascii(value).encode(), digest_size=12).digest()
+
+
+def hash_pattern(database: str, sql: str) -> bytes:
+    """Return the hash of a text without its literals."""
+    found = cut_any_length(sql)
+    return hash_value((database, sql if found is None else found.key))
+
+
+class ShapeList:
+    """The list of one instance. It belongs to the event loop.
+
+    Attributes:
+        revision: increases with each change that is worth storing.
+        generation: increases when plans may have been discarded.
+        additions: the number of shapes that have been added.
+        sightings: by a hash of each recent command's shape, the id that it has in the list, or b"".
+    """
+
+    def __init__(self) -> None:
+        self.clock: Callable[[], float] = time.time
+        self.revision = 0
+        self.generation = 1
+        self.additions = 0
+        self.size_bytes = 0
+        self.sightings: dict[int, bytes] = {}
+        self._shapes: dict[bytes, Shape] = {}
+        self._variants: dict[bytes, list[Shape]] = {}
+        self._native_uses: Counter[tuple[str, str]] = Counter()
+
+    def __len__(self) -> int:
+        return len(self._shapes)
+
+    def __iter__(self) -> Iterator[Shape]:
+        return iter(self._shapes.values())
+
+    def get(self, shape_id: bytes) -> Shape | None:
+        return self._shapes.get(shape_id)
+
+    def add(self, shape: Shape) -> None:
+        """Add a shape, or merge its uses into the entry that has its id."""
+        if (known := self._shapes.get(shape.id)) is not None:
+            self._update(known, max(known.uses, shape.uses), max(known.used_s, shape.used_s))
+            return
+        self._shapes[shape.id] = shape
+        self.size_bytes += shape.size_bytes
+        self.additions += 1
+        self._mark_changed(shape)
+        variants = self._variants.setdefault(shape.pattern, [])
+        variants.append(shape)
+        if len(variants) > MAX_VARIANTS:
+            self.remove(variants[0])
+        while len(self) > MAX_SHAPES or self.size_bytes > MAX_BYTES:
+            # Removing many at once makes the sort rare.
+            for lowest in sorted(self, key=lambda one: one.rank)[: len(self) // 16 + 1]:
+                self.remove(lowest)
+
+    def remove(self, shape: Shape) -> None:
+        if self._shapes.get(shape.id) is not shape:
+            return
+        del self._shapes[shape.id]
+        self.size_bytes -= shape.size_bytes
+        self.revision += 1
+        self._variants[shape.pattern].remove(shape)
+        if not self._variants[shape.pattern]:
+            del self._variants[shape.pattern]
+
+    def remove_unused(self) -> None:
+        """Remove the expired shapes. The time for which a cluster is stopped or idle doesn't count."""
+        newest_s = min(max((shape.used_s for shape in self), default=0), self.clock())
+        for shape in [one for one in self if one.used_s < newest_s - MAX_UNUSED_S]:
+            self.remove(shape)
+
+    def count_uses(self, shape: Shape, count: int) -> None:
+        self._update(shape, shape.uses + count, self.clock())
+
+    def add_native_uses(self, database: str, sql: str, count: int) -> None:
+        """Remember executions of the core's statement for `sql`, until :meth:`count_native_uses`."""
+        self._native_uses[database, sql] += count
+        if len(self._native_uses) >= _MAX_UNCOUNTED_TEXTS:
+            self.count_native_uses()
+
+    def count_native_uses(self) -> None:
+        for (database, sql), count in self._native_uses.items():
+            for shape in self._variants.get(hash_pattern(database, sql), ()):
+                self.count_uses(shape, count)
+        self._native_uses.clear()
+
+    def _update(self, shape: Shape, uses: int, used_s: float) -> None:
+        before = shape.is_recurring, shape.used_s // _REVISION_INTERVAL_S
+        shape.uses = uses
+        shape.used_s = used_s
+        if before != (shape.is_recurring, used_s // _REVISION_INTERVAL_S):
+            self._mark_changed(shape)
+
+    def _mark_changed(self, shape: Shape) -> None:
+        self.revision += 1
+        shape.revision = self.revision
