@@ -1,13 +1,13 @@
-"""List, search and edit users in Django's admin site. The arguments are the phase and MySQL's port."""
+"""List, search and edit users in Django's admin site."""
 
 from __future__ import annotations
 
-import sys
 from typing import Any
 
 import django
 import pymysql
 from django.conf import settings
+from recording import DATABASE_PORT, begin_request, iterate_rounds
 
 APPS = ("admin", "auth", "contenttypes", "sessions", "messages")
 MIDDLEWARE = ("sessions.middleware.Session", "auth.middleware.Authentication", "messages.middleware.Message")
@@ -19,7 +19,7 @@ PROCESSORS = (
 urlpatterns: list[Any] = []
 
 
-def configure(port: str) -> None:
+def configure() -> None:
     pymysql.install_as_MySQLdb()
     database = {"ENGINE": "django.db.backends.mysql", "NAME": "django", "USER": "root", "HOST": "127.0.0.1"}
     templates = {"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}
@@ -31,7 +31,7 @@ def configure(port: str) -> None:
         INSTALLED_APPS=[f"django.contrib.{name}" for name in APPS],
         MIDDLEWARE=[f"django.contrib.{name}Middleware" for name in MIDDLEWARE],
         TEMPLATES=[{**templates, "OPTIONS": {"context_processors": PROCESSORS}}],
-        DATABASES={"default": {**database, "PORT": port}},
+        DATABASES={"default": {**database, "PORT": DATABASE_PORT}},
     )
     django.setup()
 
@@ -56,18 +56,20 @@ def run_workload() -> None:
     urlpatterns.append(path("", admin.site.urls))
     client = Client()
     client.force_login(User.objects.get(username="admin"))
-    for number in range(30):
+    for number in iterate_rounds():
         user = f"/auth/user/{number + 2}/change/"
         form = {"username": f"renamed{number}", "groups": [1 + number % 10], "is_active": "on"}
         form |= {"date_joined_0": "2026-01-01", "date_joined_1": "12:00"}
         for url in ("/", "/auth/user/", f"/auth/user/?q=user{number}", user):
+            begin_request()
             assert client.get(url).status_code == 200
             connection.close()  # as a web server does after each request
+        begin_request()
         assert client.post(user, form).status_code == 302
         connection.close()
 
 
 if __name__ == "__main__":
-    phase, port = sys.argv[1:]
-    configure(port)
-    {"setup": set_up, "workload": run_workload}[phase]()
+    configure()
+    set_up()
+    run_workload()

@@ -1,4 +1,4 @@
-"""Manage identities through Keystone's API, with its cache off. The arguments are the phase and MySQL's port."""
+"""Manage identities through Keystone's API, with its cache off."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from recording import DATABASE_PORT, begin_request, iterate_rounds
+
 CONFIG = Path("keystone.conf").resolve()
 PASSWORD = "benchmark"
 
 
-def set_up(port: str) -> None:
+def set_up() -> None:
     CONFIG.write_text(
-        f"[database]\nconnection = mysql+pymysql://root@127.0.0.1:{port}/keystone\n"
+        f"[database]\nconnection = mysql+pymysql://root@127.0.0.1:{DATABASE_PORT}/keystone\n"
         "[DEFAULT]\ntransport_url = fake://\n"  # no message broker
         "[cache]\nenabled = false\n[identity]\npassword_hash_rounds = 4\n"
         + "".join(
@@ -40,6 +42,7 @@ def run_workload() -> None:
     headers: dict[str, str] = {}
 
     def request(method: str, path: str, body: Any = None) -> Any:
+        begin_request()
         response = client.open(f"/v3/{path}", method=method, json=body, headers=headers)
         assert response.status_code < 300, (method, path, response.text)
         return response
@@ -56,7 +59,8 @@ def run_workload() -> None:
 
     headers["X-Auth-Token"] = log_in("admin", "admin")
     role, group = create("role", name="editor"), create("group", name="staff", domain_id="default")
-    for name in ("first", "second"):
+    for number in iterate_rounds():
+        name = f"member{number}"
         project = create("project", name=name, domain_id="default")
         user = create("user", name=name, password=PASSWORD, domain_id="default")
         request("PUT", f"projects/{project}/users/{user}/roles/{role}")
@@ -66,14 +70,12 @@ def run_workload() -> None:
         request("PATCH", f"users/{user}", {"user": {"email": f"{name}@example.com"}})
         request("DELETE", "auth/tokens")
         del headers["X-Subject-Token"]
-    for path in ("users", "projects", "roles", "endpoints", "role_assignments?effective", f"groups/{group}/users"):
-        request("GET", path)
-    request("DELETE", f"users/{user}")
-    request("DELETE", f"projects/{project}")
+        for path in ("users", "projects", "roles", "endpoints", "role_assignments?effective", f"groups/{group}/users"):
+            request("GET", path)
+        request("DELETE", f"users/{user}")
+        request("DELETE", f"projects/{project}")
 
 
 if __name__ == "__main__":
-    if sys.argv[1] == "setup":
-        set_up(sys.argv[2])
-    else:
-        run_workload()
+    set_up()
+    run_workload()

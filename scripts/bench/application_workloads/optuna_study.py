@@ -1,13 +1,13 @@
-"""Optimize two studies with Optuna, and read their results. The arguments are the phase and MySQL's port."""
+"""Optimize studies with Optuna, and read their results."""
 
 from __future__ import annotations
 
-import sys
-
 import optuna
+from recording import DATABASE_PORT, begin_request, iterate_rounds
 
 
 def evaluate(trial: optuna.Trial) -> float:
+    begin_request()
     rate = trial.suggest_float("rate", 1e-4, 1, log=True)
     layers = trial.suggest_int("layers", 1, 8)
     activation = trial.suggest_categorical("activation", ["relu", "tanh", "sigmoid"])
@@ -20,19 +20,21 @@ def evaluate(trial: optuna.Trial) -> float:
     return loss
 
 
-def run_workload(url: str) -> None:
-    for name, trials in (("first", 30), ("second", 12)):
-        study = optuna.create_study(study_name=name, storage=url, sampler=optuna.samplers.RandomSampler(seed=1))
+def run_workload() -> None:
+    storage = optuna.storages.RDBStorage(f"mysql+pymysql://root@127.0.0.1:{DATABASE_PORT}/optuna")
+    for name in ("study-2", "study-1"):
+        optuna.create_study(study_name=name, storage=storage).optimize(evaluate, n_trials=1)
+    for number in iterate_rounds():
+        sampler = optuna.samplers.RandomSampler(seed=number)
+        study = optuna.create_study(study_name=f"study{number}", storage=storage, sampler=sampler)
         study.set_user_attr("owner", "benchmark")
         study.enqueue_trial({"layers": 3})
-        study.optimize(evaluate, n_trials=trials)
-        print(study.best_params)
-    print(len(optuna.get_all_study_summaries(url)))
-    optuna.delete_study(study_name="second", storage=url)
+        study.optimize(evaluate, n_trials=6)
+        begin_request()
+        print(study.best_params, len(optuna.get_all_study_summaries(storage)))
+        begin_request()
+        optuna.delete_study(study_name=f"study{number - 2}", storage=storage)
 
 
 if __name__ == "__main__":
-    phase, port = sys.argv[1:]
-    {"setup": optuna.storages.RDBStorage, "workload": run_workload}[phase](
-        f"mysql+pymysql://root@127.0.0.1:{port}/optuna"
-    )
+    run_workload()

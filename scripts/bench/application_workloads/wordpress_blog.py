@@ -1,12 +1,12 @@
-"""Read, search and edit a WordPress blog of 200 posts. The arguments are the phase and MySQL's port."""
+"""Read, search and edit a WordPress blog of 200 posts."""
 
 from __future__ import annotations
 
 import shutil
-import sys
 from pathlib import Path
 
-from php_site import require_package, serve
+from recording import DATABASE_PORT, iterate_rounds
+from web_server import serve_php
 
 ROOT = Path("wordpress")
 CONFIG = """<?php
@@ -51,22 +51,27 @@ wp_insert_comment(['comment_post_ID' => $id, 'comment_content' => 'A reply']);
 """
 
 
-def set_up(port: str) -> None:
+def set_up() -> None:
     # Debian links these to the configuration and the content of the machine's own site.
     own = shutil.ignore_patterns("wp-config.php", ".htaccess", "uploads")
-    shutil.copytree(require_package("wordpress"), ROOT, ignore=own, ignore_dangling_symlinks=True)
+    shutil.copytree("/usr/share/wordpress", ROOT, ignore=own, ignore_dangling_symlinks=True)
     (ROOT / "wp-content/mu-plugins").mkdir()
-    files = {"wp-config": CONFIG % port, "wp-content/mu-plugins/offline": PLUGIN, "set-up": INSTALL, "edit": EDIT}
+    files = {
+        "wp-config": CONFIG % DATABASE_PORT,
+        "wp-content/mu-plugins/offline": PLUGIN,
+        "set-up": INSTALL,
+        "edit": EDIT,
+    }
     for name, text in files.items():
         (ROOT / f"{name}.php").write_text(text)
-    with serve(ROOT) as request:
+    with serve_php(ROOT) as request:
         request("/set-up.php")
 
 
-def run_workload(_: str) -> None:
-    with serve(ROOT) as request:
-        for number in range(16):
-            post = 10 + 7 * number
+def run_workload() -> None:
+    with serve_php(ROOT) as request:
+        for number in iterate_rounds():
+            post = 10 + 5 * number
             assert "Post 199" in request("/")
             archives = f"category_name=category-{number % 5}", f"tag=tag{number % 7}"
             for query in (f"p={post}", *archives, f"s=topic{number}", "feed=rss2"):
@@ -75,5 +80,5 @@ def run_workload(_: str) -> None:
 
 
 if __name__ == "__main__":
-    phase, port = sys.argv[1:]
-    {"setup": set_up, "workload": run_workload}[phase](port)
+    set_up()
+    run_workload()

@@ -1,9 +1,11 @@
-"""Record what an application sends to MySQL, using the general log."""
+"""Install applications, record their workloads on MySQL, and cache the recordings."""
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -11,87 +13,117 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.applications.recorder import Event, run_recorder
 from tests.support.cluster import ROOT
-from tests.support.mysql_server import MySqlServer, temporary_mysql
+from tests.support.mysql_server import temporary_mysql
+from tests.support.prepare import run_prepare
 
-_WORKLOADS = ROOT / "scripts" / "bench" / "application_workloads"
-#: Each application's workload script and its packages from PyPI. Its name is also the name of its database.
+WORKLOADS = ROOT / "scripts" / "bench" / "application_workloads"
+DEFAULT_CACHE = Path.home() / ".cache" / "aurora-mysql" / "applications"
+
+
+class Application(NamedTuple):
+    """An application's workload script, the number of rounds to record, and its packages by registry."""
+
+    script: str
+    round_count: int
+    pypi: tuple[str, ...] = ()
+    debian: tuple[str, ...] = ()
+    conda: tuple[str, ...] = ()
+    npm: tuple[str, ...] = ()
+
+
+_PHP = ("php-cli", "php-mysql")
+#: An application's name is also the name of its database.
 APPLICATIONS = {
-    "wordpress": ("wordpress_blog.py", ()),
-    "mediawiki": ("mediawiki_site.py", ()),
-    "django": ("django_admin.py", ("Django==5.2.*",)),
-    "wagtail": ("wagtail_site.py", ("wagtail==8.1.1", "Django==5.2.*")),
-    "keystone": ("keystone_service.py", ("keystone==30.0.0", "SQLAlchemy==2.1.*")),
-    "optuna": ("optuna_study.py", ("optuna==5.1.0", "SQLAlchemy==2.1.*")),
+    "wordpress": Application("wordpress_blog.py", 32, debian=(*_PHP, "wordpress", "wordpress-theme-twentytwentythree")),
+    "mediawiki": Application("mediawiki_site.py", 24, debian=(*_PHP, "mediawiki")),
+    "django": Application("django_admin.py", 64, pypi=("Django==5.2.*",)),
+    "wagtail": Application("wagtail_site.py", 20, pypi=("wagtail==8.1.1", "Django==5.2.*")),
+    "keystone": Application("keystone_service.py", 16, pypi=("keystone==30.0.0", "SQLAlchemy==2.1.*")),
+    "optuna": Application("optuna_study.py", 20, pypi=("optuna==5.1.0", "SQLAlchemy==2.1.*")),
+    "airflow": Application("airflow_scheduler.py", 16, pypi=("apache-airflow==3.4.*", "aiomysql")),
+    "gitea": Application("gitea_issues.py", 20, conda=("gitea=1.25",)),
+    "vendure": Application("vendure_shop.py", 20, npm=("@vendure/core@3.5", "mysql2@3.15")),
 }
-
-
-class Event(NamedTuple):
-    """One entry of the general log. `command` is Connect, Query or Quit."""
-
-    connection_id: int
-    command: str
-    sql: str
 
 
 @dataclass
 class Capture:
-    """The statements that restore a newly installed application's database, and the workload that followed."""
+    """The commands that install an application in an empty database, and the rounds of requests that followed."""
 
     database: str
-    setup: list[str]
-    events: list[Event]
+    installation: list[Event]
+    rounds: list[list[Event]]
 
 
-def load_capture(name: str, cache: Path, *, refresh: bool = False) -> Capture:
+def load_capture(name: str, cache: Path = DEFAULT_CACHE, *, refresh: bool = False) -> Capture:
     """Return an application's capture from `cache`. Record it first if it is missing or its workload has changed."""
-    script, packages = APPLICATIONS[name]
-    version = hashlib.sha256((_WORKLOADS / script).read_bytes() + repr(packages).encode()).hexdigest()[:12]
-    file = cache / f"{name}-{version}.json"
+    file = locate_capture(name, cache)
     if refresh or not file.exists():
         print(f"Installing {name} and recording its statements.", file=sys.stderr)
-        cache.mkdir(parents=True, exist_ok=True)
-        partial = file.with_suffix(".partial")
-        partial.write_text(json.dumps(vars(_record(name))))
-        partial.replace(file)
-    stored = json.loads(file.read_text())
-    return Capture(name, stored["setup"], [Event(*event) for event in stored["events"]])
+        with tempfile.TemporaryDirectory() as directory, temporary_mysql() as server:
+            _install(APPLICATIONS[name], Path(directory))
+            server.query(f"CREATE DATABASE {name}")
+            write_capture(file, _record(name, Path(directory), server.port))
+    return read_capture(file)
 
 
-def _record(name: str) -> Capture:
-    script, packages = APPLICATIONS[name]
-    with tempfile.TemporaryDirectory() as directory, temporary_mysql(["--log-output=TABLE"]) as server:
-        python = f"{directory}/.venv/bin/python"
-        _run([sys.executable, "-m", "venv", ".venv"], directory)
-        _run([python, "-m", "pip", "install", "--no-compile", "PyMySQL", *packages], directory)
-        server.query(f"CREATE DATABASE {name}")
-        _run([python, str(_WORKLOADS / script), "setup", str(server.port)], directory)
-        setup = _dump(server, name)
-        with server.connect() as connection, connection.cursor() as cursor:
-            cursor.execute("SET GLOBAL general_log = ON")
-            _run([python, str(_WORKLOADS / script), "workload", str(server.port)], directory)
-            cursor.execute(
-                "SELECT thread_id, command_type, argument FROM mysql.general_log "
-                "WHERE thread_id > CONNECTION_ID() AND command_type IN ('Connect', 'Query', 'Quit')"
-            )
-            return Capture(name, setup, [Event(*row[:2], row[2].decode(errors="surrogateescape")) for row in cursor])
+def locate_capture(name: str, cache: Path) -> Path:
+    application = APPLICATIONS[name]
+    version = hashlib.sha256((WORKLOADS / application.script).read_bytes() + repr(application).encode())
+    return cache / f"{name}-{version.hexdigest()[:12]}.json.gz"
 
 
-def _run(command: list[str], directory: str) -> None:
-    done = subprocess.run(command, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+def write_capture(file: Path, capture: Capture) -> None:
+    text = json.dumps(vars(capture), default=lambda argument: argument.decode("latin-1"))
+    file.parent.mkdir(parents=True, exist_ok=True)
+    partial = file.with_suffix(".partial")
+    partial.write_bytes(gzip.compress(text.encode(), 3))
+    partial.replace(file)
+
+
+def read_capture(file: Path) -> Capture:
+    stored = json.loads(gzip.decompress(file.read_bytes()))
+    installation, *rounds = (
+        [Event(*event[:2], event[2].encode("latin-1"), *event[3:]) for event in events]
+        for events in (stored["installation"], *stored["rounds"])
+    )
+    return Capture(stored["database"], installation, rounds)
+
+
+def _install(application: Application, directory: Path) -> None:
+    uv = Path(sys.executable).with_name("uv")
+    if not uv.exists():
+        run_prepare('"$2" -m pip install -q -c "$1/conf/constraints.txt" uv', Path(sys.executable))
+    _run(directory, uv, "venv", "--python", sys.executable, ".venv")
+    if application.pypi:
+        _run(directory, uv, "pip", "install", "--python", ".venv", "PyMySQL", *application.pypi)
+    if application.conda:
+        _run(directory, "micromamba", "create", "-y", "-p", "./conda", "-c", "conda-forge", *application.conda)
+    if application.npm:
+        flags = ("--prefix=.", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier")
+        _run(directory, "npm", "install", *flags, *application.npm)
+    if application.debian and subprocess.run(["dpkg", "-s", *application.debian], capture_output=True).returncode:
+        command = ["apt-get", "install", "-y", "--no-install-recommends", *application.debian]
+        if os.geteuid() != 0:
+            raise SystemExit(f"Run this as root first: {' '.join(command)}")
+        _run(directory, "apt-get", "update")
+        _run(directory, "env", "DEBIAN_FRONTEND=noninteractive", *command)
+
+
+def _record(name: str, directory: Path, server_port: int) -> Capture:
+    application = APPLICATIONS[name]
+    with run_recorder(server_port) as recorder:
+        arguments = (str(recorder.port), str(application.round_count))
+        _run(directory, directory / ".venv/bin/python", WORKLOADS / application.script, *arguments)
+    installation, *rounds, _shutdown = recorder.rounds
+    return Capture(name, installation, rounds)
+
+
+def _run(directory: Path, *command: str | Path) -> None:
+    log = directory / "output.log"
+    with log.open("wb") as output:
+        done = subprocess.run(command, cwd=directory, stdout=output, stderr=subprocess.STDOUT)
     if done.returncode:
-        raise RuntimeError(f"{' '.join(command)} failed:\n{done.stdout[-4000:]}")
-
-
-def _dump(server: MySqlServer, database: str) -> list[str]:
-    """Return the statements that create a database with its tables and rows."""
-    statements = [server.query(f"SHOW CREATE DATABASE {database}")[0][1], f"USE {database}"]
-    statements.append("SET foreign_key_checks = 0")
-    with server.connect(database=database) as connection, connection.cursor() as cursor:
-        for (table,) in server.query(f"SHOW TABLES FROM {database}"):
-            cursor.execute(f"SHOW CREATE TABLE `{table}`")
-            statements.append(cursor.fetchone()[1])
-            if cursor.execute(f"SELECT * FROM `{table}`"):
-                rows = ", ".join(cursor.mogrify("%s", [row]) for row in cursor.fetchall())
-                statements.append(f"INSERT INTO `{table}` VALUES {rows}")
-    return statements
+        raise RuntimeError(f"{' '.join(map(str, command))} failed:\n{log.read_text(errors='replace')[-4000:]}")

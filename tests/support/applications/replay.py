@@ -1,67 +1,63 @@
-"""Replay a capture on a server, and measure the server's CPU time for each event."""
+"""Replay recorded commands on a server, each on its own connection."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Sequence
-from typing import NamedTuple
+import re
+from dataclasses import dataclass, field
 
-import pymysql
-from pymysql.constants import CLIENT
+from pymysql.constants import COMMAND
 
-from tests.support.applications.capture import Capture, Event
-from tests.support.process_cost import precise_cpu_s
+from tests.support.applications.protocol import WITH_STATEMENT_ID, Channel, Endpoint, Response, log_in
+from tests.support.applications.recorder import Event
 
-#: The kernel adds a thread's time to its process's clock when the thread stops running, which is after it has replied.
-_PAUSE_S = 0.0003
-
-Connect = Callable[..., pymysql.Connection]
+_SESSION_STATEMENT = re.compile(r"\s*(USE|SET(?!\s+TRANSACTION))\b", re.IGNORECASE)
 
 
-class Measurement(NamedTuple):
-    """The CPU time of one event, and its row count or error number as text."""
+@dataclass
+class _Session:
+    """A connection, the events that restore its state, and the server's id for each recorded statement id."""
 
-    cpu_s: float
-    outcome: str
-
-
-def restore(capture: Capture, connect: Connect) -> None:
-    """Create the database as it was before the workload."""
-    with connect() as connection, connection.cursor() as cursor:
-        cursor.execute("SET sql_mode = NO_AUTO_VALUE_ON_ZERO")  # as mysqldump does
-        for sql in capture.setup:
-            cursor.execute(sql)
-        connection.commit()
+    channel: Channel
+    state: dict[object, Event]
+    statement_ids: dict[int, int] = field(default_factory=dict)
 
 
-def replay(capture: Capture, connect: Connect, pids: Sequence[int]) -> list[Measurement]:
-    """Send the events one at a time, each on its own connection. Background work counts for the current event."""
-    connections: dict[int, pymysql.Connection] = {}
-    encoded = {event.sql: event.sql.encode(errors="surrogateescape") for event in capture.events}
+class Replayer:
+    """The connections of one application to one server."""
 
-    def send(event: Event) -> str:
-        if event.command == "Connect":
-            # Django and SQLAlchemy both ask for matched rows instead of changed rows.
-            connections[event.connection_id] = connect(database=capture.database, client_flag=CLIENT.FOUND_ROWS)
-        elif event.command == "Quit":
-            connections.pop(event.connection_id).close()
-        else:
-            try:
-                return f"{connections[event.connection_id].query(encoded[event.sql])} rows"
-            except pymysql.DatabaseError as error:
-                return f"error {error.args[0]}"
-        return ""
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.endpoint = endpoint
+        self._sessions: dict[int, _Session] = {}
 
-    measurements = []
-    before_s = sum(map(precise_cpu_s, pids))
-    try:
-        for event in capture.events:
-            outcome = send(event)
-            time.sleep(_PAUSE_S)
-            after_s = sum(map(precise_cpu_s, pids))
-            measurements.append(Measurement(after_s - before_s, outcome))
-            before_s = after_s
-    finally:
-        for connection in connections.values():
-            connection.close()
-    return measurements
+    def send(self, event: Event) -> Response:
+        if event.command == COMMAND.COM_CONNECT:
+            self._sessions[event.connection_id] = _Session(log_in(self.endpoint, event.argument), {"login": event})
+            return Response()
+        session = self._sessions[event.connection_id]
+        argument = event.argument
+        if event.command in WITH_STATEMENT_ID:
+            argument = session.statement_ids[event.statement_id].to_bytes(4, "little") + argument[4:]
+        session.channel.send(bytes([event.command]) + argument)
+        response = session.channel.read_response(event.command)
+        if event.command == COMMAND.COM_QUIT:
+            self._sessions.pop(event.connection_id).channel.close()
+        elif event.command == COMMAND.COM_STMT_PREPARE:
+            session.statement_ids[event.statement_id] = response.statement_id
+            session.state[event.statement_id] = event
+        elif event.command == COMMAND.COM_STMT_CLOSE:
+            del session.statement_ids[event.statement_id]
+            del session.state[event.statement_id]
+        elif event.command == COMMAND.COM_INIT_DB or (
+            event.command == COMMAND.COM_QUERY and _SESSION_STATEMENT.match(event.sql)
+        ):
+            session.state.pop(argument, None)  # The last execution decides the order.
+            session.state[argument] = event
+        return response
+
+    def disconnect(self) -> list[Event]:
+        """Close all connections, and return the events that restore them with their settings and statements."""
+        events = [event for session in self._sessions.values() for event in session.state.values()]
+        for session in self._sessions.values():
+            session.channel.close()
+        self._sessions.clear()
+        return events

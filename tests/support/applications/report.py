@@ -1,87 +1,142 @@
-"""Group the measurements of a replay by statement shape and kind, and format them."""
+"""Compute and format the figures of each phase."""
 
 from __future__ import annotations
 
-import re
+import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from statistics import median
+from statistics import geometric_mean
+from typing import NamedTuple
 
-from tests.support.applications.capture import Capture
-from tests.support.applications.replay import Measurement
+from tests.support.applications.answers import Difference
+from tests.support.applications.phases import PHASES
+from tests.support.applications.protocol import WITHOUT_RESPONSE
+from tests.support.applications.recorder import Event
+from tests.support.applications.shapes import count_planned_shapes, normalize
 
-_LITERAL = re.compile(r"'(?:[^'\\]|\\.|'')*'|(?<![\w`])\d+(?:\.\d+)?(?:e[+-]?\d+)?\b|(?<=SAVEPOINT )\S+", re.DOTALL)
-_IN_LIST = re.compile(r"\bIN \(\?(?:, ?\?)*\)")
-_LONG_SELECT_LIST = re.compile(r"(?<=SELECT )(?:(?! FROM |SELECT ).){60,}(?= FROM |SELECT )")
-#: The first pattern that matches a shape gives its kind.
-_KINDS = {
-    "connect, disconnect": r"^(Connect|Quit)$",
-    "SET, transaction control": r"^(SET|BEGIN|START|COMMIT|ROLLBACK|SAVEPOINT|RELEASE)\b",
-    "information_schema, SHOW": r"^(SHOW|DESCRIBE)\b|\binformation_schema\b",
-    "INSERT": r"^(INSERT|REPLACE)\b",
-    "UPDATE, DELETE": r"^(UPDATE|DELETE)\b",
-    "DDL": r"^(CREATE|ALTER|DROP)\b",
-    "full-text search": r"\bAGAINST\b",
-    "subquery, derived table": r"\( ?SELECT\b",
-    "aggregate": r"\b(COUNT|SUM|MIN|MAX|AVG)\(|\bGROUP BY\b",
-    "join": r"\bJOIN\b",
-    "read of one table": r"\bFROM\b",
-    "SELECT without a table": r"^SELECT\b",
-    "other": "",
-}
-_FIRST, _REPEATED, _ALL = slice(1), slice(1, None), slice(None)
+_HEADINGS = ("ratio", "CPU ms", "deferred ms", "mean ms", "median ms", "p99 ms", "planning", "plans/shapes")
+_WIDTHS = (5, 13, 11, 13, 11, 13, 8, 15)
+
+
+class Usage(NamedTuple):
+    cpu_s: float = 0.0
+    elapsed_s: float = 0.0
+
+    def subtract(self, earlier: Usage) -> Usage:
+        return Usage(self.cpu_s - earlier.cpu_s, self.elapsed_s - earlier.elapsed_s)
 
 
 @dataclass
-class Shape:
-    """The executions of statements that differ only in their literals and in the lengths of their IN lists."""
+class Cost:
+    """What one server spent during one phase, and afterwards on the work that it had deferred."""
+
+    during: Usage = field(default_factory=Usage)
+    afterwards: Usage = field(default_factory=Usage)
+    idle_rate: float = 0.0
+    event_cpu_s: list[float] = field(default_factory=list)
+    latencies_s: list[float] = field(default_factory=list)
+    plan_count: int | None = None
+    planning_s: float | None = None
+
+    @property
+    def deferred_s(self) -> float:
+        return max(0.0, self.afterwards.cpu_s - self.idle_rate * self.afterwards.elapsed_s)
+
+    @property
+    def cpu_s(self) -> float:
+        """The CPU time above the idle rate, including the deferred work."""
+        return self.during.cpu_s - self.idle_rate * self.during.elapsed_s + self.deferred_s
+
+
+@dataclass
+class PhaseResult:
+    application: str
+    phase: str
+    events: list[Event]
+    us: Cost
+    peer: Cost
+    differences: list[tuple[Event, Difference]] = field(default_factory=list)
+
+
+@dataclass
+class Summary:
+    """The figures of one phase. Each list has the cluster's figure and then MySQL's. None means not measurable."""
 
     application: str
-    text: str
-    kind: str
-    example: str
-    us_s: list[float] = field(default_factory=list)
-    peer_s: list[float] = field(default_factory=list)
+    phase: str
+    ratio: float | None
+    cpu_ms: list[float]
+    deferred_ms: list[float]
+    idle_rate: list[float]
+    mean_latency_ms: list[float]
+    median_latency_ms: list[float]
+    p99_latency_ms: list[float]
+    planning_share: float | None
+    plan_count: int | None
+    shape_count: int
 
 
-def group_by_shape(capture: Capture, ours: Sequence[Measurement], theirs: Sequence[Measurement]) -> list[Shape]:
-    shapes: dict[str, Shape] = {}
-    for event, us, peer in zip(capture.events, ours, theirs, strict=True):
-        sql = event.sql if event.command == "Query" else event.command
-        text = _IN_LIST.sub("IN (...)", " ".join(_LITERAL.sub("?", sql).split()))
-        if text not in shapes:
-            kind = next(kind for kind, pattern in _KINDS.items() if re.search(pattern, text, re.IGNORECASE))
-            shapes[text] = Shape(capture.database, text, kind, sql)
-        shapes[text].us_s.append(us.cpu_s)
-        shapes[text].peer_s.append(peer.cpu_s)
-    return list(shapes.values())
+def summarize(result: PhaseResult) -> Summary:
+    us = result.us
+    costs = (us, result.peer)
+    answered = [position for position, event in enumerate(result.events) if event.command not in WITHOUT_RESPONSE]
+    latencies_ms = [sorted(cost.latencies_s[position] * 1e3 for position in answered) for cost in costs]
+    is_above_idle = all(cost.cpu_s > 0 for cost in costs)
+    return Summary(
+        result.application,
+        result.phase,
+        ratio=result.peer.cpu_s / us.cpu_s if is_above_idle else None,
+        cpu_ms=[cost.cpu_s * 1e3 for cost in costs],
+        deferred_ms=[cost.deferred_s * 1e3 for cost in costs],
+        idle_rate=[cost.idle_rate for cost in costs],
+        mean_latency_ms=[sum(values) / len(values) for values in latencies_ms],
+        median_latency_ms=[values[len(values) // 2] for values in latencies_ms],
+        p99_latency_ms=[values[math.ceil(0.99 * len(values)) - 1] for values in latencies_ms],
+        planning_share=us.planning_s / us.cpu_s if is_above_idle and us.planning_s is not None else None,
+        plan_count=us.plan_count,
+        shape_count=count_planned_shapes(result.events),
+    )
 
 
-def format_report(shapes: Sequence[Shape], worst_count: int) -> Iterator[str]:
-    """Yield the lines of the report."""
-    yield f"{'count':>7} {'us':>9} {'MySQL':>9} {'us/MySQL':>8}  (server CPU milliseconds)"
-    yield _format_line("total", shapes, _ALL)
-    for name in dict.fromkeys(shape.application for shape in shapes):
-        yield _format_line(name, [shape for shape in shapes if shape.application == name], _ALL)
-    for title, part in (("Repeated executions", _REPEATED), ("First executions", _FIRST)):
-        yield f"\n{title}"
-        yield _format_line("all kinds", shapes, part)
-        for kind in _KINDS:
-            if selected := [shape for shape in shapes if shape.kind == kind and shape.us_s[part]]:
-                yield _format_line(kind, selected, part)
-    us_s, peer_s = median(shape.us_s[0] for shape in shapes), median(shape.peer_s[0] for shape in shapes)
-    yield _format_times("median", 1, us_s, peer_s)
-    yield "\nShapes that lose the most time"
-    for shape in sorted(shapes, key=lambda shape: sum(shape.peer_s) - sum(shape.us_s))[:worst_count]:
-        text = _LONG_SELECT_LIST.sub("...", shape.text.replace("`", ""))
-        yield _format_line(f"{shape.application}: {text[:200]}", [shape], _ALL)
+def format_phases(summaries: Sequence[Summary]) -> Iterator[str]:
+    """Yield the lines of one table for each phase."""
+    yield "A ratio is MySQL's CPU time divided by the cluster's. Pairs are the cluster / MySQL.\n"
+    for phase, title in PHASES.items():
+        if not (selected := [summary for summary in summaries if summary.phase == phase]):
+            continue
+        yield title
+        yield _format_row("", _HEADINGS)
+        for summary in selected:
+            yield _format_row(summary.application, list(_format_cells(summary)))
+        ratios = [summary.ratio for summary in selected]
+        yield _format_row("geometric mean", ["-" if None in ratios else f"{geometric_mean(ratios):.2f}"]) + "\n"
 
 
-def _format_line(label: str, shapes: Sequence[Shape], part: slice) -> str:
-    us_s = [cpu_s for shape in shapes for cpu_s in shape.us_s[part]]
-    return _format_times(label, len(us_s), sum(us_s), sum(sum(shape.peer_s[part]) for shape in shapes))
+def _format_cells(summary: Summary) -> Iterator[str]:
+    yield "-" if summary.ratio is None else f"{summary.ratio:.2f}"
+    for pair in (summary.cpu_ms, summary.deferred_ms):
+        yield "{:.0f} / {:.0f}".format(*pair)
+    for pair in (summary.mean_latency_ms, summary.median_latency_ms, summary.p99_latency_ms):
+        yield "{:.2f} / {:.2f}".format(*pair)
+    yield "-" if summary.planning_share is None else f"{summary.planning_share:.1%}"
+    plans = summary.plan_count
+    yield "-" if plans is None else f"{plans}/{summary.shape_count} = {plans / summary.shape_count:.0%}"
 
 
-def _format_times(label: str, count: int, us_s: float, peer_s: float) -> str:
-    ratio = f"{us_s / peer_s:.2f}" if peer_s else "-"
-    return f"{count:7} {us_s * 1e3:9.2f} {peer_s * 1e3:9.2f} {ratio:>8}  {label}"
+def _format_row(label: str, cells: Sequence[str]) -> str:
+    return "  ".join([label.ljust(14), *map(str.rjust, cells, _WIDTHS)])
+
+
+def format_differences(results: Sequence[PhaseResult], limit: int) -> Iterator[str]:
+    """Yield an example for up to `limit` shapes whose answers differ, failures first, and then the totals."""
+    found = [(result, *pair) for result in results for pair in result.differences]
+    examples: dict[str, str] = {}
+    for result, event, difference in sorted(found, key=lambda entry: not entry[2].is_failure):
+        sql = " ".join(event.sql.split())
+        shortened = sql if len(sql) <= 400 else f"{sql[:100]} ... {sql[-300:]}"
+        line = f"{result.application}, {result.phase}: {difference.description}: {shortened}"
+        examples.setdefault(normalize(event), line)
+    yield from list(examples.values())[:limit]
+    failures = sum(difference.is_failure for *_, difference in found)
+    total = sum(len(result.events) for result in results)
+    yield f"Of {total} commands, {failures} differed in their outcome, and {len(found) - failures} in their values."
