@@ -22,10 +22,10 @@ _OK, _END, _ERROR = 0, 0xFE, 0xFF
 class PacketClient(RawClient):
     """Returns the unparsed packets of each response."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, user: str = "admin") -> None:
         super().__init__(port, timeout_s=60)
         self._prepared: dict[str, bytes] = {}
-        if self.log_in("admin")[0] == _END:  # The server asks for another plugin.
+        if self.log_in(user)[0] == _END:  # The server asks for another plugin.
             self.send(b"")
             assert self.read()[0] == _OK
         for sql in ("USE d", "SET NAMES utf8mb4"):

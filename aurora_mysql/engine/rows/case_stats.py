@@ -61,8 +61,6 @@ class CaseStats:
 
     def __init__(self, packed: bytes | None) -> None:
         self._tables: dict[int, list[int]] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
-        #: Incremented when a plan's assumption has become false, which invalidates all cached plans.
-        self.generation = 0
 
     def single_case(self, table_id: int, column: int) -> SingleCase | None:
         """Return the column's case, or None if mixed or unknown. A column without letters counts as lower case."""

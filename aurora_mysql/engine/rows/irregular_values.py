@@ -25,7 +25,7 @@ class IrregularValues:
 
     def __init__(self, packed: bytes | None) -> None:
         self._tables: dict[int, int] = {} if packed is None else dict(msgpack.unpackb(packed, strict_map_key=False))
-        #: Incremented when a table gains a flag, which invalidates cached plans.
+        #: Incremented when a table gains a flag, which invalidates the plans that read it.
         self.version = len(self._tables)
 
     def get(self, table_id: int) -> Irregular:

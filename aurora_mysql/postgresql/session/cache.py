@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from dataclasses import dataclass
+from functools import cache
 from weakref import WeakKeyDictionary
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.session.schema_change import has_same_write_rules, list_kept_relations
 from aurora_mysql.postgresql.statement import Plan, Statement
+from aurora_mysql.postgresql.tree import SELECT
 from aurora_mysql.sql.context.statement_record import StatementShape
-from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 
 MAX_CACHE_BYTES = 64 << 20
 ENTRY_OVERHEAD_BYTES = 4096
@@ -51,6 +54,11 @@ class CachedStatement:
         """False for a statement that only the mirror's catalog and functions take part in."""
         return bool(self.table_oids)
 
+    @property
+    def only_reads(self) -> bool:
+        tree = self.statement.tree
+        return tree is not None and tree["commandType"] == SELECT and not tree["hasModifyingCTE"]
+
 
 class StatementCache:
     """Evicts the least recently used statements, and those that depend on a changed definition or grant."""
@@ -87,15 +95,16 @@ class StatementCache:
         if old is new:
             return
         self._schemas[database] = new
-        words = list_affected_names(old.catalog, new.catalog)
-        # A changed grant gives a relation a new object id.
-        kept_oids = {
-            oid
-            for oid, relation in old.relations.items()
-            if words is not None and relation.source.name.lower() not in words and new.relations.get(oid) == relation
-        }
+        kept_oids = list_kept_relations(old, new)
+
+        @cache
+        def is_written_alike(oid: int) -> bool:
+            source = old.relations[oid].source
+            return not isinstance(source, Table) or has_same_write_rules(source, old.catalog, new.catalog)
+
         for key, entry in [item for item in self._entries.items() if item[0][0] is database]:
-            if entry.table_oids and entry.table_oids <= kept_oids and not entry.has_object_constants:
+            is_kept = entry.table_oids and entry.table_oids <= kept_oids and not entry.has_object_constants
+            if is_kept and (entry.only_reads or all(map(is_written_alike, entry.table_oids))):
                 entry.statement.schema = new
             else:
                 self._size_bytes -= self._entries.pop(key).size_bytes

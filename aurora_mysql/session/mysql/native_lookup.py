@@ -18,7 +18,7 @@ from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.executor.folded_statements import ClientCommand
-from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.executor.native_statements import NativeStatements, Preparation
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut
 from aurora_mysql.sql.parse.tokens.statement import has_invalid_bytes
@@ -75,8 +75,7 @@ class NativeLookup:
             text.allow_folding()
         shared = None if sql in native.preparations else self._shared.find_prepared(sql)
         if is_current and shared is not None and shared.prepared.source == prepared.source:
-            native.preparations.add(sql)
-            native.cache.add_preparation(sql, text, len(types), shared.build_response(0, 0), shared.prepared)
+            native.add_preparation(Preparation(shared.prepared, shared.build_response(0, 0), may_fold))
         self._forget()
         return text
 

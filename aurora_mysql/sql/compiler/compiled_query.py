@@ -15,6 +15,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.bound_tree.effects import RowCall, SessionFunction, SystemTableUse
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram
@@ -50,6 +51,8 @@ class CompiledQuery:
     recursive: bool = False
     #: The kinds of irregular values that the tables had at binding, by table id. The SQL handles only these.
     irregular: dict[int, Irregular] = field(default_factory=dict)
+    #: Those of the plan that has this query.
+    dependencies: Dependencies = field(default_factory=Dependencies)
 
     def lower(self) -> DuckDBQuery:
         """Return the query for DuckDB. The first call writes it, and releases the bound tree."""

@@ -136,6 +136,7 @@ def _compile(
         stored_calls=context.stored_calls,
         recursive=context.recursive,
         irregular=plan_ctx.engine.irregular_values.for_tables(context.tables),
+        dependencies=plan_ctx.dependencies,
     )
 
 

@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.required_privileges import Privilege as Privilege
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, get_security_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.context.tracked_catalog import track_lookups
 from aurora_mysql.sql.parse.ast_cleanup import break_cycles, find_partial_trees
 from aurora_mysql.sql.parse.column_names import ColumnNameTemplate, Spelling
 from aurora_mysql.sql.parse.trees import Node, list_nodes
@@ -94,6 +96,8 @@ class PlanContext:
     typed_variables: frozenset[str] = field(default=frozenset(), kw_only=True)
     #: The number and message of each warning about optimizer hints, which every execution repeats.
     hint_warnings: tuple[tuple[int, str], ...] = field(default=(), kw_only=True)
+    #: What the plan has looked up. The `catalog` of a plan that may be cached records its lookups here.
+    dependencies: Dependencies = field(default_factory=Dependencies, kw_only=True)
 
     @property
     def settings(self) -> SessionSettings:
@@ -158,7 +162,12 @@ class PlanContext:
         """Return the catalog in which to resolve `node`. A view never sees the session's temporary tables."""
         if not self.ctx.temporary or (get_security_context(node) or self.needs.security_ctx).view is None:
             return self.catalog
-        return self.engine.catalog
+        return self.stored_catalog
+
+    @property
+    def stored_catalog(self) -> Catalog:
+        """The catalog without the session's temporary tables."""
+        return track_lookups(self.engine.catalog, self.dependencies)
 
     def require(self, privilege: str, database: str = "", table: str = "") -> None:
         """Record a privilege that the current security context must hold."""
@@ -176,15 +185,27 @@ class PlanContext:
             self.needs.add_columns((privilege, database, table), names)
 
     def _is_temporary(self, database: str, table: str) -> bool:
-        return self.needs.security_ctx.view is None and (database, table) in self.ctx.temporary.tables
+        if self.needs.security_ctx.view is not None:
+            return False
+        return self.dependencies.look_up_temporary(self.ctx.temporary.tables, (database, table)) is not None
 
 
-def make_runtime_context(services: InstanceServices, ctx: SessionContext, params: Sequence[Value] = ()) -> PlanContext:
+def make_runtime_context(
+    services: InstanceServices,
+    ctx: SessionContext,
+    params: Sequence[Value] = (),
+    *,
+    dependencies: Dependencies | None = None,
+) -> PlanContext:
     """Create a context for planning at execution time. A plan must not keep its original context, because it outlives
-    the statement and is shared between sessions."""
+    the statement and is shared between sessions. If the plan keeps the result, pass its `dependencies`."""
     engine = services.engine
+    if dependencies is None:
+        catalog = ctx.overlay_temporary_tables(engine.catalog_of(ctx))
+    else:
+        catalog = track_lookups(engine.catalog_of(ctx), dependencies, ctx.temporary.tables)
     return PlanContext(
-        ctx.overlay_temporary_tables(engine.catalog_of(ctx)),
+        catalog,
         ctx.database,
         ctx,
         engine,
@@ -192,6 +213,7 @@ def make_runtime_context(services: InstanceServices, ctx: SessionContext, params
         "",
         params,
         needs=RequiredPrivileges(),
+        dependencies=dependencies or Dependencies(),
     )
 
 

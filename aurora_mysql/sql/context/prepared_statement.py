@@ -6,6 +6,8 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from aurora_mysql.sql.context.dependencies import Dependencies
+from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultColumn, Value
 
@@ -38,6 +40,9 @@ class Prepared:
     is_sample: bool = False
     #: The major engine version in which the text's version comments were read, or '' if it has none.
     comment_version: str = ""
+    #: What the plan that has validated the statement depends on, if it has one, and the privileges that it requires.
+    dependencies: Dependencies | None = None
+    needs: tuple[ContextPrivileges, ...] = ()
 
     @property
     def sql(self) -> str:

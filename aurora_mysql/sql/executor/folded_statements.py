@@ -7,6 +7,7 @@ the event loop runs a long statement with the same plan (see `long_statements.py
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import NamedTuple
 
 from aurora_mysql.catalog.engine_versions import EngineVersion
@@ -19,6 +20,7 @@ from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CachedPlan
+from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, require_native_hints
@@ -33,7 +35,6 @@ from aurora_mysql.sql.parse.samples import Repetition, Sample
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_NATIVE_BYTES, same_values
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
-from aurora_mysql.sql.routines.compiled import Link
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
 
 log = logging.getLogger(__name__)
@@ -53,6 +54,12 @@ class ClientCommand(NamedTuple):
         return None if fields is None else Folded(*fields)
 
 
+class _Variant(NamedTuple):
+    key: bytes
+    statement: _native.Statement
+    requirements: Requirements
+
+
 class FoldedStatements:
     """The folded statements of equivalent sessions."""
 
@@ -60,12 +67,24 @@ class FoldedStatements:
         self._planning, self._cache, self._results = planning, cache, results
         #: For each key that has been seen, the number of its compiled variants, or why it gets no more.
         self._states: dict[bytes, int | PythonReason] = {}
-        #: Keeps the triggers and the stored functions of the compiled statements alive.
-        self._links: list[Link] = []
+        self.variants: list[_Variant] = []
 
     def clear(self) -> None:
-        self._links.clear()
+        self.variants.clear()
         self._states.clear()
+
+    def inherit(self, older: FoldedStatements, is_valid: Callable[[Requirements], bool]) -> None:
+        """Take over the valid variants. The other statements are compiled again at their next execution."""
+        counts = dict.fromkeys(older._states, 0)
+        for variant in older.variants:
+            if is_valid(variant.requirements):
+                self._keep(variant)
+                counts[variant.key] = counts.get(variant.key, 0) + 1
+        self._states.update(counts)
+
+    def _keep(self, variant: _Variant) -> None:
+        self.variants.append(variant)
+        self._cache.add_variant(variant.key, variant.statement)
 
     def find_obstacle(self, command: ClientCommand, folded: Folded) -> PythonReason | None:
         """Count an execution that no variant serves. Return why it should not be compiled now, if there is a reason."""
@@ -117,13 +136,13 @@ class FoldedStatements:
         )
         planning.check_privileges(ctx, cached)
         planning.memory.add(cached.size_bytes + 3 * len(folded.sample))
-        self._cache.add_variant(folded.key, self._build(ctx, statement, cached, folded, is_binary=is_binary))
+        self._keep(self._build(ctx, statement, cached, folded, is_binary=is_binary))
         # The units may differ in a literal that the plan depends on.
         require((again := command.fold(self._cache)) and again.is_compiled, PythonReason.LITERAL)
 
     def _build(
         self, ctx: SessionContext, statement: Statement, cached: CachedPlan, folded: Folded, *, is_binary: bool
-    ) -> _native.Statement:
+    ) -> _Variant:
         assert statement.sample is not None
         settings, charset, repetitions = ctx.settings, self._results.charset, statement.sample.repetitions
         require_native_hints(statement, cached.plan)
@@ -154,8 +173,8 @@ class FoldedStatements:
         )
         known = KnownStatement(cached, statement.type, counter_of(statement.type), shape=shape)
         tag = StatementTag(known.facts, known.counter, folded.sample, warnings, is_folded=True)
-        self._links += links
-        return _native.Statement(plan, tag, template, header, len(warnings))
+        native = _native.Statement(plan, tag, template, header, len(warnings))
+        return _Variant(folded.key, native, Requirements.from_plan(cached, links))
 
 
 def _bind_sample(folded: Folded, mode: SqlMode, version: EngineVersion) -> Statement:

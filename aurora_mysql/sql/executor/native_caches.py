@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable
 
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -28,13 +28,10 @@ class NativeCaches:
         for cache in self._caches.values():
             cache.clear()
 
-    def evict(self, words: Sequence[str]) -> None:
-        """Do nothing, because a cache of an older catalog is replaced when a session asks for it."""
-
     def get_version(self) -> Hashable:
         """Return what :meth:`find` depends on apart from its arguments. A cache keeps its catalog's id in use."""
         engine = self._services.engine
-        values = engine.irregular_values.version, engine.case_stats.generation
+        values = engine.irregular_values.version
         return id(engine.catalog), self._services.variables.version, values, engine.is_writer, self._overflows
 
     def find(self, ctx: SessionContext, results: ResultFormat, *, reads_lock: bool) -> NativeStatements:
@@ -48,14 +45,13 @@ class NativeCaches:
         return cache
 
     def _replace(self, key: Hashable, cache: NativeStatements, ctx: SessionContext) -> None:
-        """Add a cache, with the compiled statements of its predecessor that a change of the catalog has left valid."""
+        """Add a cache, with the compiled statements of its predecessor that are still valid."""
         if (older := self._caches.pop(key, None)) is not None:
-            if older.has_current_variables:
-                cache.inherit(ctx, older)
+            cache.inherit(ctx, older)
             older.clear()
         # An outdated cache stays only for its compiled statements, until a session of its kind returns.
         stale = {kind: other for kind, other in self._caches.items() if not other.is_current}
-        gone = [kind for kind, other in stale.items() if not (other.has_current_variables and other.compiled)]
+        gone = [kind for kind, other in stale.items() if other.is_empty]
         if len(self._caches) - len(gone) >= _MAX_CACHES:
             gone = list(stale or self._caches)
             self._overflows += 1

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Hashable, Sequence
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Template
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.access.privileges import check_required
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.quarantine import encode_text
@@ -17,6 +18,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
+from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.commands import CALL_CONSTANTS, build_call, build_command, require_native_hints
@@ -53,6 +55,14 @@ def _get_entry_key(key: Key) -> Key:
     return key[:-1] if isinstance(key, _SizedKey) else key
 
 
+class Preparation(NamedTuple):
+    """The core's answer to a COM_STMT_PREPARE. If it `may_fold`, folded statements may serve the executions."""
+
+    prepared: Prepared
+    response: bytes
+    may_fold: bool
+
+
 class NativeStatements:
     """The compiled statements of equivalent sessions, by their keys in the text cache."""
 
@@ -66,6 +76,8 @@ class NativeStatements:
     ) -> None:
         self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
         self._services, self._catalog, self._version = services, services.engine.catalog, services.variables.version
+        self._values_version = services.engine.irregular_values.version
+        self._is_on_writer = services.engine.is_writer
         self.cache = _native.StatementCache()
         self.folded = FoldedStatements(planning, self.cache, results)
         #: A reason marks a statement that the core can't run.
@@ -77,20 +89,32 @@ class NativeStatements:
         #: The prepared texts that the core keeps.
         self._opened: set[str] = set()
         #: The texts whose COM_STMT_PREPARE the core answers.
-        self.preparations: set[str] = set()
-        #: The text cache entry of each compiled statement, and its text unless it is prepared.
-        self._sources: dict[Key, tuple[KnownStatement, str | None]] = {}
-        #: The stored programs of the statements that have some. They are valid for only one catalog.
-        self._links: dict[_native.Statement | PythonReason, Sequence[Link]] = {}
+        self.preparations: dict[str, Preparation] = {}
+        #: The requirements of each compiled statement, and its text unless it is prepared.
+        self._sources: dict[Key, tuple[Requirements, str | None]] = {}
 
     @property
     def is_current(self) -> bool:
-        """True if neither the catalog nor a global variable has changed since this cache was made."""
-        return self._services.engine.catalog is self._catalog and self.has_current_variables
+        """False after any change that may concern a statement. A new cache then inherits the others."""
+        engine = self._services.engine
+        return (
+            engine.catalog is self._catalog
+            and self._services.variables.version == self._version
+            and engine.irregular_values.version == self._values_version
+            and engine.is_writer == self._is_on_writer
+        )
 
     @property
-    def has_current_variables(self) -> bool:
-        return self._services.variables.version == self._version
+    def is_empty(self) -> bool:
+        return not (self.compiled or self.prepared_texts or self.folded.variants)
+
+    def add_preparation(self, preparation: Preparation) -> None:
+        prepared = preparation.prepared
+        text = self.get_prepared(prepared.make_key(None))
+        if preparation.may_fold:
+            text.allow_folding()
+        self.preparations[prepared.sql] = preparation
+        self.cache.add_preparation(prepared.sql, text, prepared.param_count, preparation.response, prepared)
 
     def add_prepared_text(self, sql: str, text: object) -> None:
         self._planning.memory.add(_PREPARED_BYTES + len(sql) + _PLACEHOLDER_BYTES * sql.count("?"))
@@ -104,35 +128,39 @@ class NativeStatements:
         self._selectors.clear()
         self.prepared_texts.clear()
         self._sources.clear()
-        self._links.clear()
         self.preparations.clear()
         self._services.statements.flush()  # uncollected totals keep native plans alive
 
     def inherit(self, ctx: SessionContext, older: NativeStatements) -> None:
-        """Take over an older catalog's statements whose plans are still cached, and that the session may still run."""
-        for key, (known, sql) in older._sources.items():
-            if (
-                older.compiled[key] not in older._links
-                and self.find_known(key) is known
-                and self._is_allowed(ctx, known)
-            ):
+        """Take over the statements and the answers to PREPARE that are still valid for the session."""
+        accounts = Dependencies()
+        accounts.add_accounts(older._catalog)
+        is_valid = partial(
+            Requirements.are_met,
+            engine=self._services.engine,
+            ctx=ctx,
+            has_same_accounts=accounts.matches_catalog(self._catalog),
+        )
+        self._opened |= older._opened  # the budget has counted these
+        for key, (requirements, sql) in older._sources.items():
+            if is_valid(requirements):
                 if (selector := older._selectors.get(_get_entry_key(key))) is not None:
                     self._selectors[_get_entry_key(key)] = selector
-                self._keep(key, known, sql, older.compiled[key])
-
-    def _is_allowed(self, ctx: SessionContext, known: KnownStatement) -> bool:
-        try:
-            check_required(self._planning.catalog, ctx, () if known.found is None else known.found.needs)
-        except MySQLError:
-            return False  # the executor reports the error
-        return True
+                self._keep(key, requirements, sql, older.compiled[key])
+        self.folded.inherit(older.folded, is_valid)
+        for sql, text in older.prepared_texts.items():
+            prepared: Prepared = text.prepared
+            if prepared.dependencies is not None and is_valid(Requirements(prepared.dependencies, prepared.needs)):
+                self.prepared_texts[sql] = text
+                if sql in older.preparations:
+                    self.add_preparation(older.preparations[sql])
 
     def _keep(
-        self, key: Key, known: KnownStatement, sql: str | None, statement: _native.Statement | PythonReason
+        self, key: Key, requirements: Requirements, sql: str | None, statement: _native.Statement | PythonReason
     ) -> None:
         self.compiled[key] = statement
         if isinstance(statement, _native.Statement):
-            self._sources[key] = known, sql
+            self._sources[key] = requirements, sql
             if sql is not None:
                 self.cache.add(sql, statement)
             else:
@@ -191,9 +219,9 @@ class NativeStatements:
             self._planning.memory.add(_PLAN_BYTES_PER_CHAR * min(length, LONGEST_CHARS) + 3 * length)
         else:
             self._planning.memory.add(ENTRY_BYTES)
-        if links:
-            self._links[statement] = links
-        self._keep(key, known, source if isinstance(source, str) else None, statement)
+        self._keep(
+            key, Requirements.from_plan(known.found, links), source if isinstance(source, str) else None, statement
+        )
         return statement
 
     def _build(

@@ -13,13 +13,14 @@ from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.operations.variables import find_variable_type
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
+from aurora_mysql.sql.context.tracked_catalog import release_snapshot, track_lookups
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
-from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 from aurora_mysql.sql.executor.caches.plan_cache import PlanCache, PlanKey
 from aurora_mysql.sql.executor.list_padding import ListPadding
 from aurora_mysql.sql.executor.long_statements import try_apply_plan
@@ -75,8 +76,6 @@ class Planning:
         self._engine = services.engine
         self.memory = CacheBudget(services.engine.options.plan_cache_bytes)
         self._plans = PlanCache(self.memory)
-        #: The catalog that cached plans belong to. `_version` is incremented when a change invalidates all of them.
-        self._catalog, self._version = services.engine.catalog, 0
         self._padding = ListPadding()
         self._threads = PlanningThreads()
         #: The catalog's views at the last check, and the names of the long ones.
@@ -88,30 +87,24 @@ class Planning:
         return self._engine.catalog
 
     def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Hashable, ...]:
-        """Return everything that a plan depends on apart from its SQL text. `reads_lock` overrides the session's."""
-        if self._engine.catalog is not self._catalog:
-            self._invalidate()
+        """Return the state in which equal texts have the same plan. `reads_lock` overrides the session's."""
+        temporary = (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None
+        return (*self._describe_state(ctx, reads_lock=reads_lock), temporary)
+
+    def _describe_state(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Hashable, ...]:
+        """Return what a plan depends on apart from its text and its `Dependencies`."""
         return (
             ctx.database,
-            self._version,
-            self._engine.irregular_values.version,
-            self._engine.case_stats.generation,
+            self._engine.catalog.major_version,
+            self._engine.catalog.lower_case_table_names,
             ctx.settings,
             bool(ctx.call_stack.programs),
-            (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
             statements.reads_lock(self.services, ctx) if reads_lock is None else reads_lock,
             ctx.call_stack.locks_program_reads,
             ctx.call_stack.locks_value_reads and self._engine.is_writer,
             self.services.variables.global_value("ngram_token_size"),
             self.services.variables.global_value("log_queries_not_using_indexes"),
         )
-
-    def _invalidate(self) -> None:
-        """Evict the plans that a catalog change may have invalidated."""
-        before, self._catalog = self._catalog, self._engine.catalog
-        words = list_affected_names(before, self._catalog)
-        self._version += words is None
-        self.memory.evict(words)
 
     def split(self, ctx: SessionContext, sql: str) -> list[Statement]:
         """Split SQL text into statements according to the session's sql_mode."""
@@ -220,14 +213,14 @@ class Planning:
             MySQLError: 1064, 1146 or any other planning error.
         """
         if statement.type not in PARAMETERIZED_STATEMENTS:
-            plan_ctx = self.context(ctx, statement.text, ())
+            plan_ctx = self._begin_plan(ctx, statement, ())
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx), None), plan_ctx.params
         shape = parameterize(statement)
         variables = _list_variable_types(ctx, statement)
-        key = (shape.key, shape.rewrites_literals, levels, statement.into, *self.environment(ctx), *variables)
-        cached = self._plans.get(key, shape.params, statement)
+        key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx), *variables)
+        cached = self._find_plan(ctx, key, shape.params, statement)
         if cached is None:
-            plan_ctx = self.context(ctx, statement.text, shape.params)
+            plan_ctx = self._begin_plan(ctx, statement, shape.params)
             plan_ctx.typed_variables = frozenset(name.lower() for name, _ in variables)
             cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
             if variables:
@@ -268,28 +261,47 @@ class Planning:
     async def plan_in_thread(
         self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
     ) -> tuple[CachedPlan, Sequence[Value]]:
-        """Plan an expensive statement in a worker thread, retrying if its environment changes meanwhile."""
+        """Plan an expensive statement in a worker thread, retrying if something that it uses changes meanwhile."""
         chars = statement.length
         shape = key = None
         if statement.type in PARAMETERIZED_STATEMENTS:
             shape = await self._threads.run(ctx, chars, partial(_parameterize_and_hash, statement))
         for _ in range(MAX_REPLANS):
-            environment, catalog = self.environment(ctx), self._engine.catalog
+            environment = self.environment(ctx)
             if shape is not None:
-                key = (shape.key, shape.rewrites_literals, levels, statement.into, *environment)
-                cached = self._plans.get(key, shape.params, statement)
+                key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx))
+                cached = self._find_plan(ctx, key, shape.params, statement)
                 if cached is not None:
                     return cached, shape.params
-            # Any change to engine state that the thread reads also changes the environment.
-            plan_ctx = self.context(ctx, statement.text, () if shape is None else shape.params)
+            plan_ctx = self._begin_plan(ctx, statement, () if shape is None else shape.params)
             plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx))
-            if self.environment(ctx) == environment and self._engine.catalog is catalog:
+            if self.environment(ctx) == environment and plan_ctx.dependencies.is_current():
                 return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
         raise mysql_error(ER.TABLE_DEF_CHANGED)
 
+    def _find_plan(
+        self, ctx: SessionContext, key: PlanKey, params: Sequence[Value], statement: Statement
+    ) -> CachedPlan | None:
+        """Return a plan that all sessions share, or else one for the session's own temporary tables."""
+        temporary = ctx.temporary.tables
+        cached = self._plans.get(key, params, statement, temporary)
+        if cached is None and temporary:
+            return self._plans.get((*key, ctx.connection_id), params, statement, temporary)
+        return cached
+
+    def _begin_plan(self, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> PlanContext:
+        """Return a context that records what the plan depends on."""
+        plan_ctx = self.context(ctx, statement.text, params)
+        plan_ctx.dependencies = Dependencies(self._engine)
+        if statement.type in PARAMETERIZED_STATEMENTS or statement.type == "SET":
+            plan_ctx.catalog = track_lookups(self._engine.catalog, plan_ctx.dependencies, ctx.temporary.tables)
+        else:  # these planners also read the engine's catalog, and derive new ones
+            plan_ctx.dependencies.add_catalog(self._engine.catalog)
+        return plan_ctx
+
     def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: PlanKey | None) -> CachedPlan:
         """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
-        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use)
+        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use, dependencies=plan_ctx.dependencies)
         cached.scans_table, cached.hint_warnings = plan_ctx.scans_table, plan_ctx.hint_warnings
         if key is None or plan_ctx.single_use:
             return cached
@@ -306,6 +318,8 @@ class Planning:
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
         if plan.cacheable:
             cached.size_bytes = plan_ctx.plan_bytes + (0 if cached.spelling is None else cached.spelling.size_bytes)
+            if cached.dependencies.uses_temporary:
+                key = (*key, plan_ctx.ctx.connection_id)
             self._plans.put(key, plan_ctx.params, plan_ctx.pinned_params, cached, plan_ctx.sized_params)
         return cached
 
@@ -371,6 +385,7 @@ def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanC
             if queries:
                 plan_ctx.scans_table = any(scans_table(*query) for query in queries)
     if plan.cacheable and not plan_ctx.single_use:
+        release_snapshot(plan_ctx.catalog, plan_ctx.engine)
         plan_ctx.plan_bytes = detach_and_measure(
             plan, plan_ctx.pinned_params | (plan_ctx.inlined_params or set()), plan_ctx.services
         )

@@ -80,6 +80,8 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
     if statement.type in _PLANNED and (planned := planned or await _try_plan_probe(planning, ctx, statement)):
         probe, (cached, values) = planned
         planning.check_privileges(ctx, cached)
+        prepared.dependencies = cached.dependencies
+        prepared.needs = cached.needs
         prepared.columns = cached.plan.columns
         if cached.headings and prepared.columns is not None:
             prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))

@@ -12,6 +12,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.programs.routines import Site
 from aurora_mysql.core.types import ProgramOptions
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.services import InstanceServices, RunInner
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
@@ -30,10 +31,11 @@ StepKind = Literal["python", "result", "read", "write", "other"]
 
 @dataclass(eq=False)
 class CompiledProgram:
-    """A program for one catalog, account, set of settings and chain of callers.
+    """A program for one account, set of settings and chain of callers.
 
     Attributes:
         uses_tables: its steps may read and write tables. Otherwise, only its expressions are compiled.
+        dependencies: those of its definition, its privilege checks, its steps and its callees.
         steps: the instructions that invocations have reached, by position and `ProgramOptions.read_locks`.
         callees: keeps the programs that its steps invoke in the cache.
     """
@@ -41,6 +43,8 @@ class CompiledProgram:
     program: Program
     native: _native.Routine
     uses_tables: bool
+    is_on_writer: bool
+    dependencies: Dependencies
     steps: dict[tuple[int, int], StepKind] = field(default_factory=dict)
     callees: list[CompiledProgram] = field(default_factory=list)
 

@@ -142,7 +142,8 @@ class Invocation(Variables):
         options = programs.describe_session(ctx)
 
         def run(tx: Transaction) -> bool:
-            return self._run_frame(programs.find(ctx, self._program), options, tx, is_single=True) != "declined"
+            compiled = programs.find(ctx, self._program, self.rows)
+            return self._run_frame(compiled, options, tx, is_single=True) != "declined"
 
         return await programs.try_run_alone(ctx, run, writes=writes)
 

@@ -140,7 +140,9 @@ def bind_stored_table(context: BindContext, table: Table, alias: str, hints: Ind
     """Return one occurrence of a base table."""
     context.use(table)
     columns = [RelationColumn(c.name, t, c, c.invisible) for c, t in _list_typed_columns(table)]
-    if irregular := context.plan_ctx.engine.irregular_values.get(table.id):
+    irregular = context.plan_ctx.engine.irregular_values.get(table.id)
+    context.plan_ctx.dependencies.add_irregular(table.id, irregular)
+    if irregular:
         for column in columns:
             column.type = _allow_irregular(column.type, irregular)
     context.table_sources.append(source := TableSource(alias, table, hints))

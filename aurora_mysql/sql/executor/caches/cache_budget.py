@@ -5,15 +5,16 @@ from __future__ import annotations
 import gc
 import sys
 import types
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Generic, Protocol, TypeVar
 
-from aurora_mysql.catalog.model import Catalog, Column, ColumnType, Table
-from aurora_mysql.catalog.name_case import lower_for_search
+from aurora_mysql.catalog.model import Catalog, Column, ColumnType, ForeignKey, Table, View
+from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
@@ -37,6 +38,10 @@ _SHARED = (
     Engine,
     InstanceServices,
     Table,
+    View,
+    Routine,
+    Trigger,
+    ForeignKey,
     Column,
     ColumnType,
     TableIndex,
@@ -73,16 +78,13 @@ class CachedPlan:
     #: The plan reads a whole table or index. Only `log_queries_not_using_indexes` makes planners find that out.
     scans_table: bool = False
     hint_warnings: tuple[tuple[int, str], ...] = ()
+    dependencies: Dependencies = field(default_factory=Dependencies)
 
 
 class EvictableCache(Protocol):
     """A cache that evicts the entries that were not used in the last generation."""
 
     def rotate(self) -> None: ...
-
-    def evict(self, words: Sequence[str]) -> None:
-        """Evict statements that contain one of `words` (lower case)."""
-        ...
 
 
 class CacheBudget:
@@ -113,14 +115,10 @@ class CacheBudget:
         self.bytes += new_bytes
         return True
 
-    def evict(self, words: Sequence[str] | None) -> None:
-        """Evict statements that contain one of `words`, or all if it is None, after a schema change."""
-        if words is None:
-            self._rotate()
-            self._rotate()
-            return
-        for cache in self._caches:
-            cache.evict(words)
+    def clear(self) -> None:
+        """Evict all entries."""
+        self._rotate()
+        self._rotate()
 
     def _rotate(self) -> None:
         self._generation += 1
@@ -130,16 +128,11 @@ class CacheBudget:
 
 
 class GenerationalCache(Generic[K, V]):
-    """A two-generation dictionary of recently used entries. `weigh` returns an entry's own size and its plans. `text`
-    returns the SQL text to search for table names."""
+    """A two-generation dictionary of recently used entries. `weigh` returns an entry's own size and its plans."""
 
-    def __init__(
-        self,
-        memory: CacheBudget,
-        weigh: Callable[[K, V], tuple[int, Collection[CachedPlan]]],
-        text: Callable[[K, V], str],
-    ) -> None:
-        self._memory, self._weigh, self._text = memory, weigh, text
+    def __init__(self, memory: CacheBudget, weigh: Callable[[K, V], tuple[int, Collection[CachedPlan]]]) -> None:
+        self._memory = memory
+        self._weigh = weigh
         self._new: dict[K, V] = {}
         self._old: dict[K, V] = {}
         memory.register(self)
@@ -167,12 +160,9 @@ class GenerationalCache(Generic[K, V]):
     def rotate(self) -> None:
         self._old, self._new = self._new, {}
 
-    def evict(self, words: Sequence[str]) -> None:
-        for generation in (self._old, self._new):
-            for key, value in list(generation.items()):
-                text = lower_for_search(self._text(key, value))
-                if any([word in text for word in words]):
-                    del generation[key]
+    def remove(self, key: K) -> None:
+        self._new.pop(key, None)
+        self._old.pop(key, None)
 
 
 def detach_and_measure(plan: object, pinned: Collection[int], services: InstanceServices) -> int:

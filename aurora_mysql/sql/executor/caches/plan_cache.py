@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 
+from aurora_mysql.sql.context.dependencies import TemporaryNames
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -12,7 +13,7 @@ from aurora_mysql.sql.result import Value
 
 #: The most plans that differ only in the spelling of their result columns' names.
 _MAX_SPELLINGS = 8
-#: A statement's text without its literals, followed by all else that its plan depends on.
+#: A statement's text without its literals, followed by the session's state that its plan depends on.
 PlanKey = tuple[Hashable, ...]
 
 
@@ -24,28 +25,45 @@ class _Variants:
 
 
 class PlanCache:
-    """Maps a key, which covers everything a plan depends on except literals, to the variants of the plan. A variant is
+    """Maps a key, which has a statement without its literals, to the variants of the plan. A variant is
     selected by the values of the pinned parameters, the sizes of the sized ones, and the spelling of names."""
 
     def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
         self._variants = variants
-        self._entries: GenerationalCache[PlanKey, _Variants] = GenerationalCache(
-            memory, _weigh, lambda key, _: str(key[0])
-        )
+        self._entries: GenerationalCache[PlanKey, _Variants] = GenerationalCache(memory, _weigh)
         self.hits = self.misses = 0
 
-    def get(self, key: PlanKey, params: Sequence[Value], statement: Statement | None = None) -> CachedPlan | None:
-        """Return the plan for `params`. One that depends on its spelling is found only with a matching `statement`."""
+    def get(
+        self,
+        key: PlanKey,
+        params: Sequence[Value],
+        statement: Statement | None = None,
+        temporary: TemporaryNames | None = None,
+    ) -> CachedPlan | None:
+        """Return the current plan for `params` in a session with these `temporary` tables.
+
+        One that depends on its spelling is found only with a matching `statement`.
+        """
         entry = self._entries.get(key)
         if entry is not None:
             variant, slot = make_variant_key(entry.pinned, entry.sized, params), 0
             while (cached := entry.plans.get((variant, slot))) is not None:
-                if cached.spelling is None or (statement is not None and cached.spelling.matches(statement)):
+                if not cached.dependencies.is_current():
+                    self._remove_outdated(key, entry)
+                    break
+                is_shadowed = temporary and not cached.dependencies.matches_temporary(temporary)
+                has_spelling = cached.spelling is None or (statement is not None and cached.spelling.matches(statement))
+                if has_spelling and not is_shadowed:
                     self.hits += 1
                     return cached
                 slot += 1
         self.misses += 1
         return None
+
+    def _remove_outdated(self, key: PlanKey, entry: _Variants) -> None:
+        entry.plans = {variant: plan for variant, plan in entry.plans.items() if plan.dependencies.is_current()}
+        if not entry.plans:
+            self._entries.remove(key)  # the next plan may depend on fewer literals
 
     def put(
         self,

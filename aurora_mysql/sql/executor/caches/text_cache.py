@@ -13,16 +13,12 @@ from typing import Any, NamedTuple
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
-from aurora_mysql.sql.executor.caches.invalidation import ANY_OBJECT
 from aurora_mysql.sql.executor.hints import Hints
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut, cut_any_length
-from aurora_mysql.sql.parse.tokens.statement import (
-    PARAMETERIZED_STATEMENTS,
-    Statement,
-)
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultColumn, Value
 
 Key = tuple[Any, ...]
@@ -128,12 +124,12 @@ def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
 class KnownStatements:
     """The entries by the key of a text, or by a prepared text and the kinds of its values.
 
-    `environment` is everything else that a plan depends on, as in the plan cache's key.
+    `environment` is the session's state that a plan depends on, as in the plan cache's key.
     """
 
     def __init__(self, memory: CacheBudget) -> None:
         self._plans: GenerationalCache[tuple[Key, Hashable], KnownStatement | Selector] = GenerationalCache(
-            memory, _weigh, _text
+            memory, _weigh
         )
         self.hits = 0
 
@@ -146,6 +142,9 @@ class KnownStatements:
         """Return the entry of a refined key, or of a text whose plan serves all literals."""
         known = self._plans.get((key, environment))
         if not isinstance(known, KnownStatement):
+            return None
+        if known.found is not None and not known.found.dependencies.is_current():
+            self._plans.remove((key, environment))
             return None
         self.hits += 1
         return known
@@ -162,12 +161,6 @@ class KnownStatements:
         self._plans.put((key, environment), selector)
         if (refined := selector.refine(key, values)) is not key:
             self._plans.put((refined, environment), statement)
-
-
-def _text(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> str:
-    """Return the words by which a catalog change evicts an entry. SHOW may describe tables that it doesn't name."""
-    names_tables = isinstance(known, Selector) or known.found is None or known.verb in PARAMETERIZED_STATEMENTS
-    return " ".join(key[0][::2]) if names_tables else ANY_OBJECT
 
 
 def _weigh(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> tuple[int, Collection[CachedPlan]]:

@@ -13,6 +13,7 @@ from aurora_mysql.core.programs.routines import Variable
 from aurora_mysql.core.types import ProgramOptions
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -59,8 +60,8 @@ class ProgramCache:
     """Implements `ProgramCompiler`. It belongs to the event loop, and is a part of the plan caches' budget.
 
     The key has the account, the callers and their tables, so privileges, recursion and error 1442 are checked
-    once for each step. The levels of a recursion share an entry. Any change of the catalog or of a global variable
-    drops all entries.
+    once for each step. The levels of a recursion share an entry. An entry is replaced when an account or an
+    object that it uses changes.
     """
 
     def __init__(self, services: InstanceServices, planning: Planning) -> None:
@@ -69,36 +70,51 @@ class ProgramCache:
         #: A program stays while a compiled statement invokes it, so that new steps reach that statement.
         self._programs: WeakValueDictionary[Hashable, CompiledProgram] = WeakValueDictionary()
         self._recent: set[CompiledProgram] = set()
-        self._catalog, self._version, self._is_audited = services.engine.catalog, -1, False
+        self._is_audited = bool(services.variables.global_value("server_audit_logging"))
+        services.variables.watch(self._follow_audit)
         self._formats: dict[Hashable, ResultFormat] = {}
 
     def rotate(self) -> None:
         self._recent = set()
 
-    def evict(self, words: Sequence[str]) -> None:
-        """Do nothing, because :meth:`find` notices a new catalog."""
+    def _follow_audit(self) -> None:
+        """Discard all programs when the audit log is turned on or off, because that decides which steps they have."""
+        if self._is_audited != bool(self._services.variables.global_value("server_audit_logging")):
+            self._is_audited = not self._is_audited
+            for compiled in self._programs.values():
+                compiled.dependencies.expire()
 
     def add_result_format(self, ctx: SessionContext, results: ResultFormat) -> None:
         """Learn how the session layer encodes columns for sessions with these character sets."""
         self._formats[_list_charsets(ctx)] = results
 
     def find(self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None) -> CompiledProgram:
-        engine, variables = self._services.engine, self._services.variables
-        if engine.catalog is not self._catalog or variables.version != self._version:
-            self._catalog, self._version = engine.catalog, variables.version
-            self._programs, self._recent = WeakValueDictionary(), set()
-            self._is_audited = bool(variables.global_value("server_audit_logging"))
+        engine = self._services.engine
         uses_tables, charsets, stack = self._may_use_tables(ctx), _list_charsets(ctx), ctx.call_stack
         key = (
             program, ctx.database, ctx.settings, ctx.user.user, ctx.user.host, ctx.roles, frozenset(stack.programs),
             frozenset(stack.busy_tables), frozenset(ctx.temporary.tables), uses_tables, engine.is_writer,
-            engine.irregular_values.version, charsets in self._formats and charsets, stack.locks_value_reads,
+            rows and rows.table.id, charsets in self._formats and charsets, stack.locks_value_reads,
         )  # fmt: skip
-        if (compiled := self._programs.get(key)) is None:
+        compiled = self._programs.get(key)
+        if compiled is None or not compiled.dependencies.is_current():
+            self._recent.discard(compiled)
             self._planning.memory.add(2 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions))
-            compiled = self._programs[key] = CompiledProgram(program, _build_routine(ctx, program, rows), uses_tables)
+            compiled = self._programs[key] = CompiledProgram(
+                program, _build_routine(ctx, program, rows), uses_tables, engine.is_writer, self._make_dependencies(ctx)
+            )
         self._recent.add(compiled)
         return compiled
+
+    def _make_dependencies(self, ctx: SessionContext) -> Dependencies:
+        """Return what the running program depends on before it has steps. Its callers rely on its own lookup."""
+        catalog = self._services.engine.catalog
+        kind, database, name = ctx.call_stack.programs[-1]
+        dependencies = Dependencies(self._services.engine)
+        dependencies.add_accounts(catalog)
+        dependencies.look_up(catalog, "major_version")
+        dependencies.look_up(catalog, "routines", (database, kind, name.lower()))
+        return dependencies
 
     def _may_use_tables(self, ctx: SessionContext) -> bool:
         """Return False if Python must see each statement: to record it, or to apply rules that the core lacks."""
@@ -122,6 +138,8 @@ class ProgramCache:
             step = await compiler.compile(compiled.program.flow.instructions[key[0]].task)
         except (NotNativeError, MySQLError, RecursionError) as reason:  # The plain statement reports an error.
             log.debug("an instruction of a stored program runs in Python: %s", type(reason).__name__)
+            if isinstance(reason, MySQLError):  # any new object may be the one that is missing
+                compiled.dependencies.add_catalog(catalog)
         except Exception:
             log.exception("an instruction of a stored program can't be compiled, and keeps running in Python")
         finally:

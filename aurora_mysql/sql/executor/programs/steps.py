@@ -9,7 +9,6 @@ from typing import NamedTuple
 from mysql_mimic.types import ColumnType as WireType
 
 from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.core.programs import routines as native
 from aurora_mysql.core.types import ProgramStep, StepPart
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
@@ -105,7 +104,8 @@ class StepCompiler:
         source = inline_in_value(source, self._account)
         operands = [variables.resolve(name) for name in referenced_names(source, ansi_quotes)]
         if parsed := try_parse_local(source, ansi_quotes, [one[1] if one else None for one in operands], target):
-            local = try_compile_expression(*parsed, make_runtime_context(self._services, self._ctx), is_local=True)
+            plan_ctx = make_runtime_context(self._services, self._ctx, dependencies=self._compiled.dependencies)
+            local = try_compile_expression(*parsed, plan_ctx, is_local=True)
             if local is not None and not local.may_wait:
                 require(not local.program.needs_python, PythonReason.FUNCTION)
                 self.size_bytes += local.program.size_bytes
@@ -178,6 +178,8 @@ class StepCompiler:
         depth = len(set(self._ctx.call_stack.programs))
         require(not callees or depth < _MAX_NATIVE_DEPTH, PythonReason.SESSION_STATE)
         self._compiled.callees += callees
+        for callee in callees:
+            self._compiled.dependencies.include(callee.dependencies)
 
     def _mark(self, name: Name) -> tuple[int, ColumnType, Value] | None:
         if (found := self._variables.resolve(name)) is None:
@@ -188,14 +190,14 @@ class StepCompiler:
 
     async def _plan(self, statement: Statement) -> _Planned:
         ctx, planning = self._ctx, self._planning
-        words = {lower_for_search(token.strip("`").replace("``", "`")) for token in statement.tokens}
-        uses_temporary = any(lower_for_search(name) in words for _, name in ctx.temporary.tables)
         changes_session = bool(statement.hints) and read_hints(statement).changes_session
-        require(self._compiled.uses_tables and not uses_temporary and not changes_session, PythonReason.SESSION_STATE)
+        require(self._compiled.uses_tables and not changes_session, PythonReason.SESSION_STATE)
         typed = VariableScope(self._mark, self._variables.rows is not None).try_bind_parameters(statement)
         if typed is None:
             raise NotNativeError(PythonReason.DATA_TYPE)
         cached, params = await planning.plan_any(ctx, typed)
+        require(not cached.dependencies.uses_temporary, PythonReason.SESSION_STATE)
+        self._compiled.dependencies.include(cached.dependencies)
         plan, numbers = cached.plan, [one.number if isinstance(one, _Variable) else None for one in params]
         marked = [(kind, one.number) for kind, one in typed.literals.values() if isinstance(one, _Variable)]
         require(plan.cacheable and len(marked) == len(numbers) - numbers.count(None), PythonReason.CLAUSE)

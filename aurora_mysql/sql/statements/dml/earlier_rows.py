@@ -68,8 +68,7 @@ class EarlierRows:
         )
 
     def list_dependent_tests(self, statement: exp.Expression) -> list[exp.Expression]:
-        catalog = self._plan_ctx.catalog
-        if (where := statement.args.get("where")) is None or not (catalog.routines or catalog.triggers):
+        if (where := statement.args.get("where")) is None:
             return []
         terms = conjuncts(where.this)
         return [node for term in terms for node in self.list_dependent(term) if self._varies(statement, term, node)]
@@ -94,8 +93,7 @@ class EarlierRows:
         return searches_columns(term, {index.columns[0].lower() for one in tables if one for index in one.indexes})
 
     def list_dependent(self, node: exp.Expression) -> list[exp.Expression]:
-        catalog = self._plan_ctx.catalog
-        return list(filter(self._is_dependent, pending_nodes(node))) if catalog.routines or catalog.triggers else []
+        return list(filter(self._is_dependent, pending_nodes(node)))
 
     def _is_dependent(self, node: exp.Expression) -> bool:
         if isinstance(node, exp.Parameter):

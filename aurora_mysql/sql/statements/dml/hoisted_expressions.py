@@ -44,7 +44,7 @@ class _MergedTable(NamedTuple):
 
 def hoist_dependent_expressions(select: exp.Expression, earlier: EarlierRows, plan_ctx: PlanContext) -> None:
     """Rewrite the query of INSERT ... SELECT in place. Raises the errors of binding it."""
-    if not (plan_ctx.catalog.routines or plan_ctx.catalog.triggers) or not isinstance(select, exp.Select):
+    if not isinstance(select, exp.Select):
         return
     if not _is_plain(select, _OUTERMOST_PARTS) or not (tables := _list_merged(select, earlier, plan_ctx, ())):
         return

@@ -24,6 +24,7 @@ from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.tracked_catalog import track_lookups
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.default_keyword import is_default
@@ -155,7 +156,8 @@ def _keeps_keys(target: _Target) -> bool:
     writer, table = target.writer, target.writer.table
     if writer.triggers.has("BEFORE", "UPDATE"):
         return False
-    children = writer.engine.catalog.referencing.get((table.database, table.name), ())
+    catalog = track_lookups(writer.engine.catalog, writer.dependencies)
+    children = catalog.referencing.get((table.database, table.name), ())
     keys = [*(index.columns for index in writer.unique), *(key.ref_columns for _, key in children)]
     positions = {table.position.get(name.lower()) for columns in keys for name in columns}
     return not any(

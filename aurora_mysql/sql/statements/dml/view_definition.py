@@ -141,7 +141,7 @@ def _lacks_merged_table(view: View, services: InstanceServices) -> bool:
 def flatten_view(view: View, taken: set[str], plan_ctx: PlanContext) -> FlattenedView | None:
     """Return None if `view` is not updatable. Its aliases are new, and are added to `taken` in lower case."""
     # A view never reads temporary tables, and the write records the privileges for the parts that it uses.
-    own = replace(plan_ctx, catalog=plan_ctx.engine.catalog, params=(), needs=RequiredPrivileges())
+    own = replace(plan_ctx, catalog=plan_ctx.stored_catalog, params=(), needs=RequiredPrivileges())
     return _flatten((view,), INVOKER, taken, own)
 
 

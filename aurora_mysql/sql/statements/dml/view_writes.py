@@ -41,7 +41,7 @@ def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flat
         MySQLError: 1288 or 1471 for a target that is not updatable, 1348 for a computed column, 1356 for an invalid
             view; 1393, 1394, 1395 or 1235 for what a join view doesn't allow; and the errors of expressions.
     """
-    reads = _list_subquery_tables(tree, plan_ctx) if plan_ctx.catalog.views else []
+    reads = _list_subquery_tables(tree, plan_ctx)
     changed = (_rewrite_insert if isinstance(tree, exp.Insert) else _rewrite_update_or_delete)(tree, plan_ctx)
     if reads:
         _warn_about_read_target(tree, {name for name, is_view in reads if is_view or changed}, plan_ctx)

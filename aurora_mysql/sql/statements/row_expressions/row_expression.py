@@ -220,6 +220,7 @@ class _Variants:
 
     def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext, first: CompiledExpression) -> None:
         self._node, self._table, self._services = node, table, plan_ctx.services
+        self._dependencies = plan_ctx.dependencies
         self._pinned, self._sized = sorted(first.pinned), sorted(first.sized - first.pinned)
         self._make_key = partial(make_variant_key, self._pinned, self._sized)
         self._programs: dict[Hashable, CompiledExpression | None] = {self._make_key(plan_ctx.params): first}
@@ -230,7 +231,7 @@ class _Variants:
         if key not in self._programs:
             if len(self._programs) >= _MAX_VARIANTS:
                 self._programs.clear()
-            plan_ctx = make_runtime_context(self._services, ctx, params)
+            plan_ctx = make_runtime_context(self._services, ctx, params, dependencies=self._dependencies)
             with plan_ctx.planning():
                 node = plan_ctx.track_temporary(substitute_literals(self._node, params))
                 compiled = try_compile_expression(node, self._table, plan_ctx)

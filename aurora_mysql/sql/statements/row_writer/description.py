@@ -24,6 +24,7 @@ from aurora_mysql.errors import ER
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.context.tracked_catalog import track_lookups
 from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.searches import describe_index, describe_parts
 from aurora_mysql.sql.plan.indexes import describe_indexes
@@ -50,7 +51,8 @@ class TableDescription:
     """A table as the sessions with some settings write it. The lists hold what the writer's requests refer to."""
 
     def __init__(self, writer: TableWriter, ctx: SessionContext) -> None:
-        self._table, self._related, catalog = writer.table, writer.related, writer.engine.catalog_of(ctx)
+        self._table, self._related = writer.table, writer.related
+        catalog = track_lookups(writer.engine.catalog_of(ctx), writer.dependencies)
         self._code, self._programs = Assembler(0, ctx.settings.tzinfo), list[_native.Program]()
         self._postpones = ctx.postponed_keys is not None
         self._logged_actions = writer.logged_actions

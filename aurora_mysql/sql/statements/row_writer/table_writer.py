@@ -81,6 +81,7 @@ class TableWriter:
     ) -> None:
         """Without `builds_rows`, the writer only deletes, and compiles none of the table's expressions."""
         self.table, self.engine, self.services = table, plan_ctx.engine, plan_ctx.services
+        self.dependencies = plan_ctx.dependencies
         self.triggers = TableTriggers(table, plan_ctx, is_enabled=fires_triggers)
         #: The tables that the descriptions name, and the writers of those that cascades have reached, by id.
         self.related: dict[int, Table] = {}
@@ -139,7 +140,8 @@ class TableWriter:
     def get_child(self, table_id: int, ctx: SessionContext) -> TableWriter:
         """Return the writer of a table that a cascade has reached."""
         if table_id not in self._children:
-            child = TableWriter(self.related[table_id], make_runtime_context(self.services, ctx), fires_triggers=False)
+            plan_ctx = make_runtime_context(self.services, ctx, dependencies=self.dependencies)
+            child = TableWriter(self.related[table_id], plan_ctx, fires_triggers=False)
             child.related, self._children[table_id] = self.related, child
         return self._children[table_id]
 

@@ -216,6 +216,7 @@ def _with_literal_variants(
         needs = RequiredPrivileges()
         context = PlanContext(catalog, database, ctx, services.engine, services, sql_text, params, needs=needs)
         context.stores_values = stores_values
+        context.dependencies = first.select.dependencies
         select = compile_select(tree, context, optimistic=first.select.optimistic)
         plan = SelectPlan(services, select, first.columns, read_offset=first.read_offset)
         plan.offset_limit, plan.count_all = first.offset_limit, first.count_all

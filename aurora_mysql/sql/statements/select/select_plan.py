@@ -367,6 +367,7 @@ class SelectPlan:
     def _staleness_error(self, tx: Transaction, newest: bool) -> StalePlanError | None:
         """Return an error if the fetched rows are invalid. `newest` means that they were read outside the read view."""
         if self._has_stale_assumptions():
+            self.select.dependencies.expire()
             return StalePlanError("the plan's assumptions about table values no longer hold")
         if newest and tx.keeps_view and not sees_newest(tx, self.select.tables):
             return _ConcurrentCommitError("the tables changed after the read view was opened")
@@ -379,7 +380,6 @@ class SelectPlan:
         """
         if not self.services.engine.case_stats.are_valid(self.select.lower().assumed):
             self.needs_exact = True
-            self.services.engine.case_stats.generation += 1
             return True
         return self.services.engine.irregular_values.for_tables(self.select.tables) != self.select.irregular
 

@@ -51,8 +51,6 @@ def called_function(node: exp.Expression, plan_ctx: PlanContext) -> Routine | No
 
 def impure_functions(nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> list[Routine]:
     """Return the stored functions in `nodes` that have side effects or read the session's state."""
-    if not plan_ctx.catalog.routines:
-        return []
     called = (called_function(part, plan_ctx) for node in nodes for part in pending_nodes(node))
     return [routine for routine in called if routine is not None and not is_pure(routine, plan_ctx.catalog)]
 

@@ -160,6 +160,7 @@ class _Subquery:
 
     def __init__(self, node: exp.Expression, reads: OuterReads, plan_ctx: PlanContext, planner: Planner) -> None:
         self._planner, self._services, self._database = planner, plan_ctx.services, plan_ctx.database
+        self._dependencies = plan_ctx.dependencies
         self._variables = set(plan_ctx.assigned_variables)
         query = unwrap(node)
         self._tree = query.copy()
@@ -180,7 +181,8 @@ class _Subquery:
     async def __call__(self, run: Run, *outer_values: Value) -> list[Row]:
         params = [*run.params, *outer_values]
         if self._plan is None:
-            plan_ctx = replace(make_runtime_context(self._services, run.ctx, params), database=self._database)
+            plan_ctx = make_runtime_context(self._services, run.ctx, params, dependencies=self._dependencies)
+            plan_ctx.database = self._database
             plan_ctx.assigned_variables |= self._variables
             with plan_ctx.planning():
                 self._plan = self._planner(plan_ctx.track_temporary(self._tree), plan_ctx)

@@ -63,7 +63,7 @@ def test_oversized_plan_is_not_cached() -> None:
     assert plans.get(("hot",), ()) is hot
 
 
-def test_schema_change_evicts_affected_plans() -> None:
+def test_lookup_evicts_an_outdated_plan() -> None:
     memory = CacheBudget(LIMIT_BYTES)
     plans, known = PlanCache(memory), KnownStatements(memory)
     mine, others = plan(), plan()
@@ -75,9 +75,11 @@ def test_schema_change_evicts_affected_plans() -> None:
             KnownStatement(found, "SELECT", "x", shape=SHAPE),
             (),
         )
-    memory.evict(["mine"])
+    mine.dependencies.expire()
+    assert plans.get(("SELECT * FROM Mine",), ()) is None
+    assert known.get(("SELECT * FROM Mine WHERE id = ", "i", ""), 0) is None
     assert plans.get(("SELECT * FROM others",), ()) is others
     assert known.get(("SELECT * FROM others WHERE id = ", "i", ""), 1) is not None
     assert cached_bytes(plans, known) == others.size_bytes
-    memory.evict(None)
+    memory.clear()
     assert not cached_bytes(plans, known)

@@ -135,7 +135,7 @@ def test_sessions_and_plans_are_freed_without_cycle_collection(tmp_path: Path) -
         try:
             await world.executor.close_session(ctx)
             del ctx, shapes
-            planning.memory.evict(None)
+            planning.memory.clear()
             assert ended() is None
             assert not [kind for kind, plan in plans if plan() is not None]
         finally:

@@ -71,5 +71,5 @@ def test_padding_changes_no_row_column_or_warning(
     lengths = (2, 3, 5, 8, 6)
     padded = list(map(observe, lengths))
     monkeypatch.setattr(list_padding, "MAX_PADDED_USES", 0)
-    server.services.run_inner.planning.memory.evict(None)
+    server.services.run_inner.planning.memory.clear()
     assert padded == list(map(observe, lengths))

@@ -5,6 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.executor import native_caches
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
@@ -12,7 +14,7 @@ from aurora_mysql.sql.executor.caches.text_cache import KnownStatements
 
 
 def test_caches_of_older_catalog_version_are_dropped() -> None:
-    engine = SimpleNamespace(catalog=SimpleNamespace(version=1))
+    engine = SimpleNamespace(catalog=Catalog(version=1), irregular_values=IrregularValues(None), is_writer=True)
     services: Any = SimpleNamespace(engine=engine, variables=SimpleNamespace(version=1), statements=StatementRecorder())
     planning: Any = SimpleNamespace(
         environment=lambda ctx, reads_lock: (ctx.database, engine.catalog.version), memory=CacheBudget(1 << 20)
@@ -29,6 +31,6 @@ def test_caches_of_older_catalog_version_are_dropped() -> None:
         and caches.find(session("b"), results, reads_lock=False) is not first
     )
     assert len(caches._caches) == 2
-    engine.catalog = SimpleNamespace(version=2)
+    engine.catalog = Catalog(version=2)
     second = caches.find(session("a"), results, reads_lock=False)
     assert second is not first and list(caches._caches.values()) == [second]

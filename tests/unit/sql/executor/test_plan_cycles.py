@@ -54,7 +54,7 @@ def test_planning_leaves_few_reference_cycles(tmp_path: Path, form: str, item: s
                     await rows_in(result)
             except MySQLError as error:
                 assert "nothing" in error.message
-            runs.planning.memory.evict(None)
+            runs.planning.memory.clear()
             for thread in threading.enumerate():  # objects that a thread still holds are not garbage yet
                 if thread.name == "planning":
                     thread.join()
@@ -96,7 +96,7 @@ def test_interrupted_planning_leaves_few_reference_cycles(tmp_path: Path, form: 
                     planning.plan(schema.ctx, statement)
             finally:
                 sys.setprofile(None)
-            planning.memory.evict(None)
+            planning.memory.clear()
             return next(calls)
 
         calls_until(-1)
