@@ -138,6 +138,7 @@ class Engine:
             self._applier,
             options,
             counters=self.auto_increment.encode_if_changed,
+            layout_of=self.layout_of,
             before_apply=lambda lsn: self.read_views.pin_before(lsn),
             on_applied=self._handle_applied,
             on_failure=self._handle_failure,

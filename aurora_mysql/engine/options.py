@@ -30,7 +30,7 @@ class EngineOptions:
         disk_cache_bytes: size limit of the DuckDB file's blocks and the row store's file together; 0 for none.
         dirty_rows_limit: unapplied rows above which commits wait. They are throttled from half of this.
         apply_interval_s: how long a commit waits for the applier if no query needs it. A few times longer under
-            heavy writes without DuckDB reads.
+            heavy writes without DuckDB reads, and up to 60 times as long under a light load.
         apply_soon_rows: unapplied rows that start a batch early. Large batches are cheaper, but reads must overlay
             every unapplied row.
         apply_unasked_rows: replaces `apply_soon_rows` while no query reads DuckDB.

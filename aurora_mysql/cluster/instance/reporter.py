@@ -28,7 +28,8 @@ class InstanceReporter:
             "state": instance.status,
             "role": "writer" if instance.is_writer else "reader",
             "visible_lsn": engine.visible_lsn if engine is not None else 0,
-            "applied_lsn": engine.applied_lsn if engine is not None else 0,
+            # Programs poll this until it reaches the VDL, so it must not wait for the deferred commits.
+            "applied_lsn": max(engine.applied_lsn, engine.apply_queue.deferral.lsn) if engine is not None else 0,
             "lag_ms": self._lag_ms(),
             "epoch": volume.epoch if volume is not None else 0,
             "stream_port": 0 if self._role.term is None else self._role.term.stream_port,

@@ -18,21 +18,23 @@ from typing import TypeVarTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.deferral import RECENT_READ_S, Deferral
 from aurora_mysql.engine.columnstore.schema_statements import ignores_rows
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import CheckpointBlockedError, StorageError
 from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import is_spilled, measure_change
 from aurora_mysql.util.threads import ThreadPool
 
-#: For this long after a DuckDB read, more reads are expected and the backlog is kept small.
-_RECENT_READ_S = 10.0
 #: A staged schema change blocks all other commits. It is rolled back if it is not durable within this time.
 _SCHEMA_LOG_TIMEOUT_S = 1.0
 #: A batch stops growing after an interval with fewer new rows than this, or after `_MAX_INTERVALS` intervals.
 _MIN_ROWS_PER_INTERVAL = 250
 _MAX_INTERVALS = 4
+#: The commits of a light load wait for up to this many intervals instead.
+_MAX_DEFERRED_INTERVALS = 60
 #: A checkpoint is due when it would free 1/N of DuckDB's memory limit.
 _CHECKPOINT_MEMORY_DIVISOR = 8
 #: A checkpoint is also due after this many commits, which a restart would need seconds to replay.
@@ -85,6 +87,7 @@ class ApplyQueue:
         options: EngineOptions,
         *,
         counters: Callable[[], bytes | None],
+        layout_of: Callable[[Table], ArrowLayout],
         before_apply: Callable[[int], Awaitable[None]],
         on_applied: Callable[[list[Commit]], None],
         on_failure: Callable[[Exception], None],
@@ -95,6 +98,7 @@ class ApplyQueue:
         self._before_apply = before_apply
         self._on_applied = on_applied
         self._on_failure = on_failure
+        self.deferral = Deferral(applier, layout_of)
         self.pending: deque[Commit] = deque()
         #: The number of row images and the memory of each pending commit.
         self._sizes: deque[tuple[int, int]] = deque()
@@ -118,7 +122,7 @@ class ApplyQueue:
         self._task: asyncio.Task[None] | None = None
         self._failure: Exception | None = None
         self._closing = False
-        self._last_read_s = -_RECENT_READ_S
+        self._last_read_s = -RECENT_READ_S
         #: Starts at the first change after a checkpoint. Each time it fires, it marks the next checkpoint overdue.
         self._overdue_timer: asyncio.TimerHandle | None = None
         self._is_overdue = False
@@ -158,7 +162,7 @@ class ApplyQueue:
         self._last_read_s = time.monotonic()
 
     def _has_recent_read(self) -> bool:
-        return time.monotonic() - self._last_read_s < _RECENT_READ_S
+        return time.monotonic() - self._last_read_s < RECENT_READ_S
 
     def _has_full_batch(self) -> bool:
         """Return True if enough rows are pending to start a batch."""
@@ -191,7 +195,9 @@ class ApplyQueue:
         Raises:
             StorageError: if the applier has failed.
         """
-        await self._wait_until_applied(lsn)
+        if lsn > self.applied_lsn:
+            self.record_read()
+            await self.flush(lsn)
         if self._list_unmerged(lsn, tables):
             await self.run(lambda: self._applier.merge(self._list_unmerged(lsn, tables)))
 
@@ -246,12 +252,12 @@ class ApplyQueue:
         if self._applier.deltas:
             await self._run_step(self._applier.merge)
 
-    async def _wait_until_applied(self, lsn: int) -> None:
+    async def flush(self, lsn: int) -> None:
+        """Apply everything up to `lsn` now, without expecting reads. Raises like :meth:`wait`."""
         if lsn <= self.applied_lsn:
             return
         if self._failure is not None:
             raise StorageError("the applier has stopped") from self._failure
-        self.record_read()
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         heapq.heappush(self._waiters, (lsn, next(self._ticket), future))
         self._urgent.set()
@@ -389,7 +395,7 @@ class ApplyQueue:
                         await asyncio.get_running_loop().run_in_executor(self._thread, self._applier.fit_memory_limit)
                 if not self.pending and self._memory_freed is None:
                     self._work.clear()
-                elif self._waiters or self._has_full_batch():
+                if self._waiters or self._has_full_batch():  # on a reader, a waiter's commit may not have arrived
                     self._urgent.set()
                 due, self._is_overdue = self._is_checkpoint_due(), False
                 if due and not self.file_lock.locked():
@@ -445,14 +451,18 @@ class ApplyQueue:
 
     async def _wait_for_batch(self) -> None:
         """Wait until enough commits have accumulated for a batch, or a caller waits for them."""
-        for _ in range(_MAX_INTERVALS):
+        for intervals in range(1, _MAX_DEFERRED_INTERVALS + 1):
             rows = self.pending_rows
             try:
                 async with asyncio.timeout(self._options.apply_interval_s):
                     await self._urgent.wait()
                 return
             except TimeoutError:
-                if self._has_recent_read() or self.pending_rows - rows < _MIN_ROWS_PER_INTERVAL:
+                is_small = self.pending_rows < self._options.apply_soon_rows
+                if is_small and not self._is_overdue and self.deferral.try_defer(self.pending):
+                    continue
+                is_growing = self.pending_rows - rows >= _MIN_ROWS_PER_INTERVAL
+                if self._has_recent_read() or not is_growing or intervals >= _MAX_INTERVALS:
                     return
 
     async def _apply(self, batch: list[Commit]) -> None:
@@ -465,6 +475,7 @@ class ApplyQueue:
             self._applier.apply, batch, self._counters(), urgent=bool(self._waiters), merged=set(self._kept_merged)
         )
         await asyncio.get_running_loop().run_in_executor(self._thread, apply)
+        self.deferral.record_batch()
         count = len(batch)
         self._commits_since_checkpoint += count
         # Drop these references so that commits are freed chunk by chunk, not in one long pause.

@@ -157,6 +157,7 @@ class ArrowLayout:
         ]
         wide = {c.name for c in table.columns if is_wide(c.type)}
         described = [_describe_type(kind, name in wide) for name, kind in zip(self.names, self.types, strict=True)]
+        self._column_types = json.dumps(described)
         self._row_types = json.dumps(described + ["string"] * len(self.hidden))
         self._key_types = json.dumps([_describe_type(kind, False) for kind in self.key_types])
         self._hidden_keys = project_normalized(table, [position for position, _ in self.hidden])
@@ -193,6 +194,20 @@ class ArrowLayout:
 
     def keys(self, keys: Sequence[Key]) -> pa.Table:
         return self._build(Rows(keys), [f"k{i}" for i in range(len(self.key_types))], self.key_types, self._key_types)
+
+    def has_new_irregular_values(self, rows: Sequence[Row]) -> bool:
+        """Return whether :meth:`rows` would give the table a new flag. Raises ValueError if a row doesn't fit."""
+        if self.irregular_values is None or not rows:
+            return False
+        known = self.irregular_values.get(self.table.id)
+        columns = Rows(rows).build_arrays(self._column_types)
+        if Irregular.DATES not in known and any([has_irregular_dates for _, has_irregular_dates in columns]):
+            return True
+        for position, collation in () if Irregular.STRINGS in known else self._folded:
+            (_, _, strings), _ = columns[position]
+            if not strings.isascii() and has_irregular_chars(strings.decode(), collation):
+                return True
+        return False
 
     def _build(self, rows: Rows, names: list[str], types: list[pa.DataType], described: str) -> pa.Table:
         count = len(rows)

@@ -62,6 +62,7 @@ async def open_cursor(
     viewed = {one.table.id: one for one in (relations or {}).values() if isinstance(one, ViewedTable)}
     relations = {name: one for name, one in (relations or {}).items() if not isinstance(one, ViewedTable)}
     lookups = await find_lookups(tx, sql, params, [table for table in tables if table.id not in viewed])
+    engine.apply_queue.deferral.record_query(table for table in tables if table.id not in lookups)
     state = _reading_both(tx, tables, lookups, viewed) if viewed else _choose_state(tx, tables, latest, lookups)
     async with state as cursor:
         for table in tables:

@@ -73,6 +73,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     words: set[str] = set()
     logs: set[str] = set()
     read_lock = rotates_binlog = False
+    applies_redo = False
     named: list[tuple[str, str]] = []
     while True:
         log_kind = cur.accept_any(*_LOG_KINDS)
@@ -95,6 +96,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         elif word == "LOGS":
             logs.update(_LOG_KINDS[log_kind] if log_kind else LOG_NAMES)
             rotates_binlog |= log_kind in (None, "BINARY")
+            applies_redo |= log_kind == "ENGINE"
         words.add(word)
         if word == "PRIVILEGES":
             reported = "FLUSH_PRIVILEGES" if plan_ctx.catalog.engine_version >= MYSQL_84 else "RELOAD"
@@ -114,6 +116,8 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             await table_locks.acquire_global_read_lock(plan_ctx.engine, ctx)
         if logs:
             await flush_logs(plan_ctx, ctx, logs)
+        if applies_redo:
+            await plan_ctx.engine.apply_queue.flush(plan_ctx.engine.visible_lsn)
         if rotates_binlog and (binlog := plan_ctx.services.active_binlog) is not None:
             await binlog.rotate(ctx)
         if words & {"PRIVILEGES", "USER_RESOURCES"}:

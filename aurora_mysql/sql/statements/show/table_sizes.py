@@ -24,10 +24,9 @@ class TableSizes:
 
     def __init__(self, services: InstanceServices) -> None:
         self._services = services
-        self._stored_rows = services.engine.local_indexes.stored_rows
 
     def estimate_rows(self, table: Table) -> int:
-        stored = self._stored_rows.get(table.storage_name, 0)
+        stored = self._services.engine.apply_queue.deferral.estimate_stored_rows(table)
         analysis = self._services.analyses.get(table.id)
         if analysis is None or stored < analysis.stored_rows:  # a checkpoint has removed the deleted rows since
             return stored

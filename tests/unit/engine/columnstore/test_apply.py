@@ -17,6 +17,7 @@ from aurora_mysql.engine.columnstore import statement_cache
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange, diff_rows
 from aurora_mysql.sql.functions.bootstrap import bootstrap
@@ -260,6 +261,7 @@ class Queue:
             self.applier,
             replace(OPTIONS, **options),
             counters=lambda: None,
+            layout_of=ArrowLayout,
             before_apply=_nothing_to_pin,
             on_applied=lambda batch: self.applied.append([c.lsn for c in batch]),
             on_failure=self.failures.append,
@@ -290,6 +292,18 @@ def test_a_waiter_does_not_wait_for_the_interval(tmp_path: Path) -> None:
         await q.queue.wait(2)
         assert q.queue.applied_lsn == 2 and not q.queue.pending and q.queue.pending_rows == 0
         await q.queue.wait(1)
+
+    with_queue(tmp_path, work, apply_interval_s=100.0)
+
+
+def test_a_waiter_can_be_ahead_of_the_queue(tmp_path: Path) -> None:
+    async def work(q: Queue) -> None:
+        q.queue.add(create_commit(1, ITEMS))
+        waiter = asyncio.create_task(q.queue.wait(2))
+        await until(lambda: q.queue.applied_lsn == 1)
+        q.queue.add(upsert_commit(2, (1, "a", 1)))
+        await waiter
+        assert q.applied == [[1], [2]]
 
     with_queue(tmp_path, work, apply_interval_s=100.0)
 

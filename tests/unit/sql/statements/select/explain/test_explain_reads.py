@@ -12,7 +12,6 @@ import pytest
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree
-from tests.support.engine_world import until
 from tests.support.outcomes import outcomes_of
 from tests.support.query_session import bypass_row_store
 from tests.support.schema_session import SchemaSession, with_session
@@ -66,7 +65,7 @@ def test_explain_reports_access_paths(tmp_path: Path) -> None:
             "INSERT INTO o VALUES (1, 1, 5), (2, 2, 5), (3, 3, 5), (4, 1, 5), (5, 2, 5), (6, 3, 5)",
         ):
             await answer(executor, session, sql)
-        await until(lambda: session.engine.applied_lsn == session.engine.visible_lsn)
+        await answer(executor, session, "FLUSH ENGINE LOGS")
         for sql, lines in LINES.items():
             found = await answer(executor, session, f"EXPLAIN {sql}")
             assert [(r[2], r[4], r[5], r[6], r[8], r[9]) for r in found] == lines, sql
