@@ -46,7 +46,7 @@ from aurora_mysql.sql.executor.text_entries import ClientText, learn_text
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
-from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
+from aurora_mysql.sql.parse.bound_values import bind, convert_numbers
 from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
@@ -71,8 +71,6 @@ log = logging.getLogger(__name__)
 
 #: Naming more result columns than this would block the event loop for about 10 ms.
 _WIDE_RESULT_THRESHOLD = 1000
-#: More parameters don't go through the text cache, whose key has the kind of each.
-_MAX_CACHED_PARAMS = 2000
 
 _KEEP_WARNINGS = list_keywords(Trait.KEEPS_WARNINGS)
 
@@ -85,8 +83,8 @@ class Executor:
         self._logins = LoginCache(self.engine)
         ServerModes(services).start()
         services.run_inner = self
-        self._text_cache = KnownStatements(self.planning.memory)
-        self._native_caches = NativeCaches(services, self.planning, self._text_cache)
+        self.text_cache = KnownStatements(self.planning.memory)
+        self._native_caches = NativeCaches(services, self.planning, self.text_cache)
         self.programs = ProgramCache(services, self.planning)
 
     # -- sessions -----------------------------------------------------------------------------------------------
@@ -164,7 +162,7 @@ class Executor:
                 source, statement = sql_prepare.bind_execute(ctx, statement)
             if source is not None or is_stored_call(statement, ctx.database):
                 if source is None and only is not None:
-                    learn_call(ctx, self._text_cache, self.planning.environment(ctx), ctx.make_source(only), statement)
+                    learn_call(ctx, self.text_cache, self.planning.environment(ctx), ctx.make_source(only), statement)
                 async with aclosing(self._call(ctx, statement, source or ctx.make_source(statement.text))) as results:
                     async for result in results:
                         yield result
@@ -268,7 +266,7 @@ class Executor:
         if normalized is None:
             return None
         (key, literals, has_unusual_spelling), environment = normalized, self.planning.environment(ctx)
-        entry = self._text_cache.get(self._text_cache.refine(key, environment, literals), environment)
+        entry = self.text_cache.get(self.text_cache.refine(key, environment, literals), environment)
         if entry is None or (entry.found is not None and entry.found.headings and has_unusual_spelling):
             return None  # a column name may show how a literal is written
         if entry.verb == "CALL":
@@ -385,7 +383,7 @@ class Executor:
             ok = await verbs.run_transaction_control(self.services, ctx, statement)
             if text is not None and not statement.literals:
                 names = found.literals if keyword in verbs.SAVEPOINT_KEYWORDS and (found := cut(text.sql)) else ()
-                learn_text(self._text_cache, self.services, text, statement, None, names)
+                learn_text(self.text_cache, self.services, text, statement, None, names)
             return ok
         if keyword in DYNAMIC_SQL:
             return await self._sql_prepared(ctx, statement)
@@ -413,7 +411,7 @@ class Executor:
                     return await self._plan_and_run(ctx, statement, None)
             self._allow_rerun(ctx, result, lambda: statement)
             if text is not None and statement.sample is None and self.engine.catalog is catalog:
-                learn_text(self._text_cache, self.services, text, statement, cached, params, warnings)
+                learn_text(self.text_cache, self.services, text, statement, cached, params, warnings)
             if len(cached.headings) > _WIDE_RESULT_THRESHOLD:
                 return await asyncio.to_thread(
                     name_result_columns, result, cached.headings, params, literal_texts(statement)
@@ -440,7 +438,7 @@ class Executor:
             return None
         record_source(ctx, prepared.source)
         if prepared.source.database == ctx.database:
-            learn_prepared_call(ctx, self._text_cache, self.planning.environment(ctx), prepared, params)
+            learn_prepared_call(ctx, self.text_cache, self.planning.environment(ctx), prepared, params)
         return self._call(ctx, bind(prepared.statement, params), prepared.source)
 
     async def execute_prepared(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
@@ -450,7 +448,7 @@ class Executor:
 
     async def _bind_and_run(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
         params = convert_numbers(params, prepared.numeric_placeholders)
-        kinds = None if prepared.is_sample or len(params) > _MAX_CACHED_PARAMS else list_value_kinds(params)
+        kinds = prepared_plans.list_cached_kinds(prepared, params)
         if kinds is None:
             statement = await bind_execution(self.planning, ctx, prepared, params)
             result = await self.run(ctx, statement)
@@ -458,9 +456,7 @@ class Executor:
                 prepared.numeric_placeholders |= statement.numeric_placeholders
             return result
         environment, catalog, values = self.planning.environment(ctx), self.engine.catalog, prepared.values(params)
-        entry = self._text_cache.get(
-            self._text_cache.refine(prepared.make_key(kinds), environment, values), environment
-        )
+        entry = self.text_cache.get(self.text_cache.refine(prepared.make_key(kinds), environment, values), environment)
         if entry is not None:
             work = self._run_cached(ctx, entry, entry.bind(values), lambda: bind(prepared.statement, params))
             return await self._run_tracked(ctx, entry.verb, entry.counter, prepared.sql, work, entry.hints)
@@ -469,12 +465,7 @@ class Executor:
         # The statement, or a function that it called, may have changed what a plan depends on.
         if statement.units or self.engine.catalog is not catalog or self.planning.environment(ctx) != environment:
             return result
-        prepared.numeric_placeholders |= statement.numeric_placeholders
-        # An entry for a string at such a placeholder would also serve the strings that are numbers.
-        if all(kinds[number] != "s" for number in statement.numeric_placeholders):
-            entry = await prepared_plans.try_make_entry(self.planning, ctx, prepared, statement, params)
-            if entry is not None:
-                self._text_cache.learn(prepared.make_key(kinds), environment, entry, values)
+        await prepared_plans.learn_execution(self.planning, self.text_cache, ctx, prepared, statement, params)
         return result
 
     async def _sql_prepared(self, ctx: SessionContext, statement: Statement) -> Result:

@@ -189,7 +189,8 @@ class Planning:
         warning_count = len(ctx.warnings)
         try:
             cached, params = await self._plan_any(ctx, padded.statement, ())
-            if padded.last_params <= cached.repeatable_params:
+            # A listed shape recurs, so it also gets the plan for its own lengths.
+            if padded.last_params <= cached.repeatable_params and not ctx.client.is_background:
                 return cached, params
         except MySQLError:
             if ctx.kill_query:
@@ -200,7 +201,8 @@ class Planning:
     async def _plan_any(
         self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
     ) -> tuple[CachedPlan, Sequence[Value]]:
-        if self._is_expensive(statement):
+        # Only `plan` knows the types of user variables.
+        if self._is_expensive(statement) or (ctx.client.is_background and not _list_variable_types(ctx, statement)):
             return await self.plan_in_thread(ctx, statement, levels)
         return self.plan(ctx, statement, levels)
 
@@ -374,6 +376,13 @@ def _parameterize_and_hash(statement: Statement) -> Fingerprint:
 
 def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext) -> Plan:
     """Build a plan. `shape` is the parameterized statement, or None if it has a hand-written parser."""
+    if shape is None:
+        return _run_planner(None, statement, plan_ctx)
+    with plan_ctx.services.planning_counters.measure(is_background=plan_ctx.ctx.client.is_background):
+        return _run_planner(shape, statement, plan_ctx)
+
+
+def _run_planner(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext) -> Plan:
     with privileges.mask_planning_errors(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs):
         if shape is None:
             return plan_text(statement, plan_ctx)

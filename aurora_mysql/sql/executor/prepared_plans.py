@@ -13,11 +13,11 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
-from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, nulls_of
+from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, KnownStatements, nulls_of
 from aurora_mysql.sql.executor.hints import planning_with_hints, read_hints
 from aurora_mysql.sql.executor.long_statements import try_bind_sample
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planning, should_bind_in_thread
-from aurora_mysql.sql.parse.bound_values import bind
+from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import has_several_rows
@@ -37,6 +37,8 @@ _PLANNED = list_keywords(Trait.PLANNED_BY_PREPARE)
 #: A statement with fewer placeholders is validated as it is.
 _MIN_FOLDED_PLACEHOLDERS = 16
 _MAX_PLACEHOLDERS = 65_535
+#: More parameters don't go through the text cache, whose key has the kind of each.
+_MAX_CACHED_PARAMS = 2000
 
 
 @contextmanager
@@ -160,6 +162,30 @@ async def bind_execution(
     is_long = len(params) > TOKEN_THRESHOLD
     sample = await try_bind_sample(ctx, sql, mode, params, bind_whole, in_thread=True) if is_long else None
     return sample or await bind_whole()
+
+
+def list_cached_kinds(prepared: Prepared, params: Sequence[Value]) -> tuple[str, ...] | None:
+    """Return the kinds of the parameters, or None if the text cache can't hold such an execution."""
+    return None if prepared.is_sample or len(params) > _MAX_CACHED_PARAMS else list_value_kinds(params)
+
+
+async def learn_execution(
+    planning: Planning,
+    cache: KnownStatements,
+    ctx: SessionContext,
+    prepared: Prepared,
+    bound: Statement,
+    params: Sequence[Value],
+) -> None:
+    """Add an execution that has been planned to the text cache, if one entry can serve all values of its kinds."""
+    environment = planning.environment(ctx)
+    kinds = list_cached_kinds(prepared, params)
+    prepared.numeric_placeholders |= bound.numeric_placeholders
+    # An entry for a string at such a placeholder would also serve the strings that are numbers.
+    if kinds is not None and all(kinds[number] != "s" for number in bound.numeric_placeholders):
+        entry = await try_make_entry(planning, ctx, prepared, bound, params)
+        if entry is not None and planning.environment(ctx) == environment:
+            cache.learn(prepared.make_key(kinds), environment, entry, prepared.values(params))
 
 
 async def try_make_entry(

@@ -204,7 +204,7 @@ def test_insert_of_long_row_is_cached(tmp_path: Path) -> None:
         ctx = world.session(1)
         for number in range(4):
             await world.run(ctx, f"INSERT INTO keyless VALUES ({number}{' ' * 500})")
-        assert world.executor._text_cache.hits, "the statement is served from the text cache"
+        assert world.executor.text_cache.hits, "the statement is served from the text cache"
 
     with_harness(tmp_path, work)
 
