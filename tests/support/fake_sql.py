@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import uvloop
@@ -27,6 +28,7 @@ from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import StatusCounters
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.shape_list import ShapeList
 from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
@@ -90,6 +92,8 @@ class FakeServices:
     times: StatementTimes = field(default_factory=StatementTimes)
     statements: StatementRecorder = field(default_factory=StatementRecorder)
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
+    shapes: ShapeList = field(default_factory=ShapeList)
+    engine: Any = field(default_factory=lambda: SimpleNamespace(is_writer=False))
     cluster: FakeCluster = field(default_factory=FakeCluster)
     logins: LoginControls = field(default_factory=lambda: LoginControls(lambda _: 0))
 

@@ -5,16 +5,18 @@ from __future__ import annotations
 import struct
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from typing import Protocol
 
 from aurora_mysql.core import _native
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
+from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.protocol.wire import Reader
-from aurora_mysql.session.mysql.shared_statements import SharedStatements
+from aurora_mysql.session.mysql.shape_recorder import Sighting
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.executor.folded_statements import ClientCommand
@@ -25,29 +27,51 @@ from aurora_mysql.sql.parse.tokens.statement import has_invalid_bytes
 from aurora_mysql.sql.result import Value
 
 #: The positions of the flags and of the parameters in COM_STMT_EXECUTE.
-_FLAGS_OFFSET, PARAMETERS_OFFSET = 5, 10
+FLAGS_OFFSET, PARAMETERS_OFFSET = 5, 10
 #: With more parameters, the folded statement is looked for first, because that creates no object for each.
 MANY_PARAMETERS = 100
 #: These reasons say only that a command has no entry in the text cache.
 _UNCACHED = (PythonReason.NOT_CACHED, PythonReason.TEXT, PythonReason.TOO_LARGE, PythonReason.PARAMETER)
 
 
+class _Client(Protocol):
+    @property
+    def ctx(self) -> SessionContext: ...
+
+
+class _PreparedTexts(Protocol):
+    def find_prepared(self, sql: str) -> PreparedText | None: ...
+
+
 class NativeLookup:
     """Belongs to one session, and remembers what it has found out about the running command."""
 
-    def __init__(self, client: Client, shared: SharedStatements) -> None:
+    def __init__(self, client: _Client, shared: _PreparedTexts) -> None:
         self._client, self._shared = client, shared
         #: The statements and the key under which the command was looked for in vain.
         self._uncompiled: tuple[NativeStatements, Key] | None = None
         #: Why no folded statement serves the command, and what compiles one if that is due.
         self._folded_reason: PythonReason | None = None
         self._compile: Callable[[], Awaitable[PythonReason]] | None = None
+        self._sighting: Sighting | None = None
+
+    @property
+    def has_exact_entry(self) -> bool:
+        """True if the caches had an entry for the exact text of the last command."""
+        return self._sighting is not None and self._sighting.is_repeated and self._sighting.folded_sql is None
+
+    def take_sighting(self) -> Sighting | None:
+        """Return the shape of the last command, or None if a folded statement already serves it."""
+        sighting = self._sighting
+        self._sighting = None
+        return sighting
 
     def find_text(
         self, native: NativeStatements, payload: bytes, sql: str, normalized: Cut | None
     ) -> PythonReason | None:
         """Return why the core has no statement for a COM_QUERY, or None if it has one."""
         self._forget()
+        self._sighting = Sighting(sql)
         reason: PythonReason | None = PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT
         if normalized is not None:
             reason = self._find_exact_text(native, sql, normalized)
@@ -58,13 +82,14 @@ class NativeLookup:
     ) -> _native.PreparedText | PythonReason:
         """Return what serves a COM_STMT_EXECUTE, or why nothing does."""
         self._forget()
+        self._sighting = Sighting((statement.sql, types))
         prepared, sql, is_long = statement.prepared, statement.sql, len(types) > MANY_PARAMETERS
         ctx = self._client.ctx
         is_current = prepared.comment_version in ("", ctx.get_engine_version().major)
         may_fold = is_current and prepared.source.sql_mode == ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
 
         def has_folded() -> bool:
-            execution = payload[_FLAGS_OFFSET:], struct.pack(f"<{len(types)}H", *types)
+            execution = payload[FLAGS_OFFSET:], struct.pack(f"<{len(types)}H", *types)
             return may_fold and self._has_folded(native, ClientCommand(sql.encode(), execution))
 
         reason = None if is_long and has_folded() else self._find_exact_prepared(native, payload, prepared, types)
@@ -105,10 +130,17 @@ class NativeLookup:
 
     def _find_known(self, native: NativeStatements, key: Key) -> KnownStatement | PythonReason:
         self._uncompiled = native, key
-        return native.find_known(key) or PythonReason.NOT_CACHED
+        known = native.find_known(key)
+        self._note_sighting(key, is_repeated=known is not None)
+        return known or PythonReason.NOT_CACHED
+
+    def _note_sighting(self, key: Key, *, is_repeated: bool) -> None:
+        if self._compile is None:
+            self._sighting = Sighting(key, is_repeated)
 
     def _find_exact_text(self, native: NativeStatements, sql: str, normalized: Cut) -> PythonReason | None:
         key = native.refine(normalized.key, normalized.literals)
+        self._note_sighting(key, is_repeated=True)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 return known
@@ -134,6 +166,7 @@ class NativeLookup:
         if (kinds := list_value_kinds(values)) is None:
             return PythonReason.PARAMETER
         key = native.refine(prepared.make_key(kinds), prepared.values(values))
+        self._note_sighting(key, is_repeated=True)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 return known
@@ -149,4 +182,8 @@ class NativeLookup:
         if folded is not None and not folded.is_compiled:
             self._folded_reason = native.folded.find_obstacle(command, folded)
             self._compile = None if self._folded_reason else partial(native.folded.compile, ctx, command, folded)
+            if self._compile is not None:
+                self._sighting = Sighting((folded.key, repr(folded.literals)), True, folded.sample)
+        elif folded is not None:
+            self._sighting = None
         return folded is not None and folded.is_compiled

@@ -25,6 +25,7 @@ from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.native_lookup import PARAMETERS_OFFSET, NativeLookup
 from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
 from aurora_mysql.session.mysql.session_states import SessionState
+from aurora_mysql.session.mysql.shape_recorder import Sighting, record_shape
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
@@ -126,8 +127,10 @@ class NativeSession:
     def try_query(self, payload: bytes, sql: str, normalized: Cut | None) -> bool:
         """Start a COM_QUERY in the core. Return False, having only noted the reason, if Python must run it."""
         if (native := self._find_statements()) is None:
+            record_shape(self._client, Sighting(sql if normalized is None else normalized.key), sql)
             return self.decline(PythonReason.SESSION_STATE)
         reason, obstacle = self.lookup.find_text(native, payload, sql, normalized), self._find_obstacle()
+        record_shape(self._client, self.lookup.take_sighting(), sql)
         if reason is not None:
             return self.decline(reason)
         if obstacle is not None:
@@ -140,16 +143,17 @@ class NativeSession:
             return self.decline(PythonReason.PARAMETER)
         if len(payload) > MAX_NATIVE_BYTES:
             return self.decline(PythonReason.TOO_LARGE)
-        if (
-            statement.prepared.source.database != self._client.ctx.database
-            or (native := self._find_statements()) is None
-        ):
+        if statement.prepared.source.database != self._client.ctx.database:
             return self.decline(PythonReason.SESSION_STATE)
         packed = read_types(payload, statement)
         if packed is None or len(packed) != 2 * statement.param_count:
             return self.decline(PythonReason.PARAMETER)
         types = struct.unpack(f"<{statement.param_count}H", packed)
+        if (native := self._find_statements()) is None:
+            record_shape(self._client, Sighting((statement.sql, types)), statement.sql, payload, types)
+            return self.decline(PythonReason.SESSION_STATE)
         text, obstacle = self.lookup.find_prepared(native, payload, statement, types), self._find_obstacle()
+        record_shape(self._client, self.lookup.take_sighting(), statement.sql, payload, types)
         if isinstance(text, PythonReason):
             return self.decline(text)
         statement.types = types
