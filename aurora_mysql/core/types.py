@@ -107,6 +107,15 @@ class WriteCounts(NamedTuple):
     last_id: int = 0
 
 
+class ColumnName(NamedTuple):
+    """The name of a column that has literals in it. `session/column_names.rs` explains the fields."""
+
+    column: int
+    texts: list[str]
+    literals: list[int]
+    uses_value: bool
+
+
 class Template(NamedTuple):
     """Maps the values of a command to the parameters of a plan. `session/template.rs` explains the fields."""
 
@@ -118,6 +127,8 @@ class Template(NamedTuple):
     numeric: Sequence[int] = ()
     has_cells: bool = False
     hex_cells: Sequence[int] = ()
+    same_length: Sequence[int] = ()
+    names: Sequence[ColumnName] = ()
     names_columns: bool = False
     max_folded_byte: int | None = None
 

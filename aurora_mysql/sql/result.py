@@ -52,6 +52,9 @@ class ColumnSizer(Protocol):
     def param_indexes(self) -> frozenset[int]:
         """The indexes of the literals that the length depends on."""
 
+    def list_read_values(self, values: Sequence[Value]) -> set[int]:
+        """Return the indexes of the `values` of which more matters than the number of characters or digits."""
+
     def resize(self, column: ResultColumn, values: Sequence[Value]) -> ResultColumn:
         """Return `column` for the statement's literals `values`, in which a bound parameter is None."""
 

@@ -22,13 +22,13 @@ from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CachedPlan
 from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement
+from aurora_mysql.sql.executor.command_columns import describe_columns, require_spelling
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, require_native_hints
 from aurora_mysql.sql.executor.hints import planning_with_hints, read_hints
 from aurora_mysql.sql.executor.long_statements import may_warn_for_units
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind
-from aurora_mysql.sql.parse.column_names import list_used_params, literal_texts, name_columns
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.samples import Repetition, Sample
@@ -154,20 +154,20 @@ class FoldedStatements:
             cached.plan, ctx, params, charset, len(warnings), is_binary=is_binary
         )
         columns, header = cached.plan.columns, None
-        pinned |= cached.pinned_params.union(list_used_params(cached.headings, columns or ()))
-        # The binder pins an expression that it has found equal to another, which holds only for the sample.
-        require(not any(pinned.issuperset(one.literals) for one in repetitions), PythonReason.LITERAL)
-        if columns is not None:
-            named = name_columns(columns, cached.headings, folded.literals, literal_texts(statement))
-            header = self._results.encode_header(named)
         template = Template(
             tuple(folded.literals),
-            pinned=list(pinned),
+            pinned=list(pinned | cached.pinned_params),
             sized=list(sized | cached.sized_params),
-            names_columns=bool(cached.headings),
             max_folded_byte=find_max_byte(ctx, charset),
         )
-        require(not (cached.headings and folded.has_unusual_spelling), PythonReason.TEXT)
+        if columns is not None:
+            readable = 0 if is_binary else min(starts, default=0)
+            columns, template = describe_columns(columns, cached.headings, statement, template, readable)
+            require_spelling(cached.spelling, statement, folded.sample, template)
+            header = self._results.encode_header(columns)
+        # The binder pins an expression that it has found equal to another, which holds only for the sample.
+        require(not any(set(one.literals).issubset(template.pinned) for one in repetitions), PythonReason.LITERAL)
+        require(not (template.names_columns and folded.has_unusual_spelling), PythonReason.TEXT)
         shape = StatementShape(
             statement.type, settings.backslash_escapes, settings.ansi_quotes, version=ctx.get_engine_version()
         )

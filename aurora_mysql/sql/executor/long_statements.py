@@ -39,6 +39,8 @@ from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 _MAY_HAVE_RUNS = re.compile(r"\s*+(?:SELECT|WITH|UPDATE|DELETE|/\*|--|#)", re.IGNORECASE)
 #: A short text with more literals takes many times longer to plan than its sample.
 _MAX_UNFOLDED_LITERALS = 200
+#: A long text with more literals usually has rows or lists, rather than a few long strings.
+_MAX_LONG_LITERALS = 100
 
 ReadWhole = Callable[[], Awaitable[Statement]]
 
@@ -46,7 +48,8 @@ ReadWhole = Callable[[], Awaitable[Statement]]
 def is_worth_folding(sql: str) -> bool:
     """Return True for a text that the text cache can't hold, or that may have long lists."""
     if len(sql) > LONGEST_CHARS:
-        return cut(sql) is None
+        found = cut(sql)
+        return found is None or len(found.literals) > _MAX_LONG_LITERALS or sum(map(len, found.key)) > LONGEST_CHARS
     found = cut(sql) if len(sql) > _MAX_UNFOLDED_LITERALS and _MAY_HAVE_RUNS.match(sql) else None
     return found is not None and len(found.literals) > _MAX_UNFOLDED_LITERALS
 

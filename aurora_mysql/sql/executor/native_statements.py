@@ -20,13 +20,13 @@ from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
 from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
+from aurora_mysql.sql.executor.command_columns import describe_columns, require_spelling
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.commands import CALL_CONSTANTS, build_call, build_command, require_native_hints
 from aurora_mysql.sql.executor.folded_statements import FoldedStatements
 from aurora_mysql.sql.executor.hints import planning_with_hints
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
-from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
@@ -202,9 +202,9 @@ class NativeStatements:
             parsed = self._planning.split(ctx, source)[0] if isinstance(source, str) else bind(source.statement, values)
             with planning_with_hints(known.hints, self._services.variables, ctx) as has_warnings:
                 require(not has_warnings, PythonReason.CLAUSE)
-                statement, sized = self._build(ctx, known, parsed, source, values, links)
-            if sized and not isinstance(key, _SizedKey):
-                self._selectors[key] = Selector([], sorted(sized), known.nulls, known.has_cells)
+                statement, selector = self._build(ctx, known, parsed, source, values, links)
+            if selector is not None and not isinstance(key, _SizedKey):
+                self._selectors[key] = selector
                 key = self._add_sizes(key, values if isinstance(source, str) else source.values(values))
         except NotNativeError as error:
             statement = error.reason
@@ -232,8 +232,8 @@ class NativeStatements:
         source: str | Prepared,
         values: Sequence[Value],
         links: list[Link],
-    ) -> tuple[_native.Statement, frozenset[int]]:
-        """Return the statement, and the literals whose sizes it depends on although its plan doesn't.
+    ) -> tuple[_native.Statement, Selector | None]:
+        """Return the statement, and a selector if it depends on the sizes of literals although its plan doesn't.
 
         `links` receives its stored programs.
         """
@@ -254,13 +254,13 @@ class NativeStatements:
             call = build_call(unbound, self._services, ctx, params, is_binary=not isinstance(source, str))
             links += call.links
             template = template._replace(params=(*params, *CALL_CONSTANTS.values()), pinned=list(call.pinned))
-            return _native.Statement(call.native, tag, template, None, 0), frozenset()
+            return _native.Statement(call.native, tag, template, None, 0), None
         if cached is None or known.verb == "SET":
             if (name := classify_native(statement)) is None:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
             if name in SAVEPOINT_KEYWORDS:
                 template = template._replace(params=(parse_savepoint_name(statement),))
-            return _native.Statement(name, tag, template, None, 0), frozenset()
+            return _native.Statement(name, tag, template, None, 0), None
         require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
         require_native_hints(statement, cached.plan)
         self._planning.check_privileges(ctx, cached)
@@ -268,11 +268,14 @@ class NativeStatements:
         plan, pinned, sized, links[:] = build_command(
             cached.plan, ctx, params, charset, len(known.warnings), is_binary=is_binary
         )
-        pinned, sized = pinned | cached.pinned_params, sized | cached.sized_params
-        columns, names_columns = known.columns or cached.plan.columns, False
+        template = template._replace(pinned=[*pinned | cached.pinned_params], sized=[*sized | cached.sized_params])
+        columns = known.columns or cached.plan.columns
         if columns is not None and known.columns is None and cached.headings:
-            pinned, names_columns = pinned.union(list_used_params(cached.headings, columns)), True
-            columns = name_columns(columns, cached.headings, params, format_literals(params))
-        template = template._replace(pinned=list(pinned), sized=list(sized), names_columns=names_columns)
+            columns, template = describe_columns(columns, cached.headings, statement, template, len(params))
+            require_spelling(cached.spelling, statement, sql, template)
+        own_sized = sorted(set(template.sized).difference(cached.sized_params, template.pinned))
+        selector = Selector([], own_sized, known.nulls, known.has_cells, template.same_length)
         header = None if columns is None else self._results.encode_header(columns)
-        return _native.Statement(plan, tag, template, header, len(known.warnings)), sized - cached.sized_params - pinned
+        return _native.Statement(plan, tag, template, header, len(known.warnings)), (
+            selector if own_sized or template.same_length else None
+        )

@@ -9,9 +9,10 @@ from aurora_mysql.core._native import split_literals
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
 
-#: A longer text is cached only if a few long strings make up the rest, and it is at most `MAX_CACHED_CHARS` long.
+#: A longer text is folded from its first execution, unless a few long strings make up the rest.
 LONGEST_CHARS = 4096
-MAX_CACHED_CHARS = 32_768
+#: A longer text has no entry in the text cache, because compiling one tokenizes it on the event loop.
+MAX_CACHED_CHARS = 65_536
 #: The event loop runs a longer command in slices, so that it delays no other session.
 MAX_NATIVE_BYTES = 256 << 10
 

@@ -101,6 +101,8 @@ class Lengths:
         self._values, self._charset = values, connection_charset
         #: The indexes of the literals that the results so far depend on.
         self.used_params: set[int] = set()
+        #: Those of them of which more matters than the number of characters or digits.
+        self.value_params: set[int] = set()
         #: A derived table's column may be used many times, at each of many levels.
         self._derived: dict[tuple[TrimmedItem, bool], int] = {}
 
@@ -140,10 +142,12 @@ class Lengths:
             return max(1, fixed - (t.kind != "uint"))
         return max(1, _scale(e), min(self._compute_precision(e), _MAX_PRECISION))
 
-    def _value(self, e: TrimmedItem) -> Value:
+    def _value(self, e: TrimmedItem, *, only_length: bool = False) -> Value:
         if e.param_index is None:
             return e.value
         self.used_params.add(e.param_index)
+        if not only_length:
+            self.value_params.add(e.param_index)
         return e.value if self._values is None else self._values[e.param_index]
 
     def _integer(self, e: TrimmedItem) -> int | None:
@@ -172,7 +176,7 @@ class Lengths:
     def _compute_precision(self, e: TrimmedItem) -> int:
         name, operands, scale, t = e.operation, e.args, _scale(e), e.type
         if name == "literal" and t.integral:
-            value = self._value(e)
+            value = self._value(e, only_length=True)
             return len(str(abs(value))) if isinstance(value, int) else _BIGINT_CHARS - 1
         if name in ("floor", "ceiling") and operands[0].type.kind == "decimal":
             return self._integer_digits(operands[0]) + bool(_scale(operands[0]))
@@ -225,7 +229,7 @@ class Lengths:
     def _string_chars(self, e: TrimmedItem) -> int:
         name, operands, t = e.operation, e.args, e.type
         if name == "literal":
-            value = self._value(e)
+            value = self._value(e, only_length=True)
             if e.chars is not None and value is MISSING:
                 return e.chars
             return len(value) if isinstance(value, str | bytes) else _BOUND_CHARS

@@ -126,6 +126,11 @@ class ItemSizer:
     type: SqlType
     param_indexes: frozenset[int]
 
+    def list_read_values(self, values: Sequence[Value]) -> set[int]:
+        lengths = Lengths(values)
+        define_column("", self.e, self.type, lengths)
+        return lengths.value_params
+
     def resize(self, column: ResultColumn, values: Sequence[Value]) -> ResultColumn:
         sized = define_column("", self.e, self.type, Lengths(values))
         if (sized.type_code, sized.length_bytes) == (column.type_code, column.length_bytes):

@@ -22,8 +22,6 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultColumn, Value
 
 Key = tuple[Any, ...]
-#: The most literals of a long text that is cached. More of them are rows or lists, which have their own paths.
-_MAX_LONG_LITERALS = 100
 
 
 @dataclass(frozen=True)
@@ -100,20 +98,20 @@ class Selector(NamedTuple):
     sized: list[int]
     nulls: tuple[int, ...]
     has_cells: bool
+    #: The strings whose numbers of characters select the variant.
+    same_length: Sequence[int] = ()
 
     def refine(self, key: Key, values: Sequence[Value]) -> Key:
         params = _insert_nulls(to_literals(values, has_cells=self.has_cells), self.nulls)
         if any(isinstance(one := params[at], Sized) and len(one) > LONGEST_CHARS for at in self.pinned):
             return key
-        return (*key, repr((self.pinned, self.sized, make_variant_key(self.pinned, self.sized, params))))
+        lengths = [len(str(params[at])) for at in self.same_length]
+        return (*key, repr((self.pinned, self.sized, lengths, make_variant_key(self.pinned, self.sized, params))))
 
 
 def cut(sql: str) -> Cut | None:
     """Return a text's key and literals, or None if the cache can't hold it."""
-    found = None if len(sql) > MAX_CACHED_CHARS else cut_any_length(sql)
-    if found is None or len(sql) <= LONGEST_CHARS:
-        return found
-    return found if len(found.literals) <= _MAX_LONG_LITERALS and sum(map(len, found.key)) <= LONGEST_CHARS else None
+    return None if len(sql) > MAX_CACHED_CHARS else cut_any_length(sql)
 
 
 def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:

@@ -91,7 +91,7 @@ def test_query_enters_the_core_at_once(admin, session):
     ("sql", "python", "duckdb"),
     [
         ("SELECT n FROM t WHERE id = 01", "text", None),
-        (f"{READ} AND s <> '{'x' * 33_000}'", "too_large", ...),
+        (f"{READ} AND s <> '{'x' * 66_000}'", "too_large", ...),
         ("SET @a = 1", "statement_type", None),
         ("INSERT IGNORE INTO t (id) SELECT 1 FROM t WHERE id = 0", "clause", None),
         ("SELECT n / 0 FROM t WHERE id = 1", "value", None),
