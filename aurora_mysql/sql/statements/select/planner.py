@@ -167,7 +167,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
         read_offset=read_offset,
         count_all=count_all,
         into=into,
-        cacheable=select.cacheable and not locked_keys,
+        cacheable=select.cacheable,
         latest=latest,
     )
     if (

@@ -49,7 +49,7 @@ from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 from aurora_mysql.sql.statements.select.locking import LockClause, lock_rows
 from aurora_mysql.sql.statements.select.result_clauses import store_into
-from aurora_mysql.sql.statements.select.skip_locked import LockedKeys
+from aurora_mysql.sql.statements.select.skip_locked import LockedKeys, fill_locked_keys
 from aurora_mysql.util.closing_stream import ClosingStream
 
 if TYPE_CHECKING:
@@ -395,9 +395,7 @@ class SelectPlan:
 
     async def _run_buffered(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
         locked = await self._lock_rows(ctx, tx, params)
-        for relation, keys in zip(self.locked_keys, locked, strict=False):
-            relation.keys = keys
-        rows = await self._read_all(ctx, tx, params)
+        rows = await self._read_all(ctx, tx, params, locked)
         if self.hidden_keys:
             rows = self._only_locked(rows, len(self.columns or ()), locked)
         return self.finish(rows, ctx, params)
@@ -412,12 +410,15 @@ class SelectPlan:
         ctx.found_rows = total if self.count_all else len(rows)
         return store_into(self.into, rows, columns, ctx) if self.into else ResultSet(columns, rows)
 
-    async def _read_all(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Row]:
+    async def _read_all(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], locked: list[set[KeyValues]]
+    ) -> list[Row]:
         select, latest = self.select, self.latest
         if (found := await try_run(select.program, ctx, tx, params, latest=latest)) is not None:
             return found.rows
         await self._drop_large_sort()
-        relations = await load_system_tables(select.relations, ctx, self.services, params)
+        uses = fill_locked_keys(select.relations, dict(zip(self.locked_keys, locked, strict=False)))
+        relations = await load_system_tables(uses, ctx, self.services, params)
         find = partial(run_query, tx, select.sql, tables=select.tables, latest=latest, relations=relations)
         fetched = await StoredCallRunner(select, ctx, tx, self.services).run_until_resolved(params, find)
         if (stale := self._staleness_error(tx, newest=False)) is not None:

@@ -7,14 +7,18 @@ before anything is counted, grouped, numbered or outer-joined.
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
+from copy import copy
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import Target
+from aurora_mysql.sql.bound_tree.effects import SystemTableUse
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import to_session_time
 from aurora_mysql.sql.parse.joins import list_joins
@@ -25,7 +29,7 @@ if TYPE_CHECKING:
 
 
 class LockedKeys(FilledTable):
-    """The keys that one execution has locked in `table`."""
+    """The keys that one execution has locked in `table`. Sessions share a plan, so each fills a copy."""
 
     def __init__(self, table: Table) -> None:
         super().__init__([(table.columns[at].name, table.columns[at].type) for at in table.key_positions])
@@ -45,6 +49,19 @@ class LockedKeys(FilledTable):
             )
             for key in self.keys
         ]
+
+
+def fill_locked_keys(
+    uses: Sequence[SystemTableUse | ViewedTable], locked: Mapping[LockedKeys, Collection[KeyValues]]
+) -> list[SystemTableUse | ViewedTable]:
+    """Return the relations of a query for the execution that has locked these keys."""
+    filled = list(uses)
+    for at, use in enumerate(uses):
+        if isinstance(use, SystemTableUse) and isinstance(use.relation, LockedKeys):
+            relation = copy(use.relation)
+            relation.keys = locked[use.relation]
+            filled[at] = replace(use, relation=relation)
+    return filled
 
 
 def restrict_to_locked(select: exp.Select, target: Target) -> LockedKeys:
