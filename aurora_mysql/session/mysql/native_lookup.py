@@ -22,7 +22,7 @@ from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.executor.folded_statements import ClientCommand
 from aurora_mysql.sql.executor.native_statements import NativeStatements, Preparation
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut
+from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
 from aurora_mysql.sql.parse.tokens.statement import has_invalid_bytes
 from aurora_mysql.sql.result import Value
 
@@ -43,13 +43,21 @@ class _PreparedTexts(Protocol):
     def find_prepared(self, sql: str) -> PreparedText | None: ...
 
 
+def _explain_miss(native: NativeStatements, key: Key, values: Sequence[Value], missed: Key) -> PythonReason | None:
+    """Return why the text cache lacked the variant `missed` of `key`, or None if running it has added no entry."""
+    if (known := native.find_known(native.refine(key, values))) is None:
+        return None
+    has_other_literal = missed is not key and known.found is not None and known.found.pinned_params
+    return PythonReason.LITERAL if has_other_literal else PythonReason.WARM_UP
+
+
 class NativeLookup:
     """Belongs to one session, and remembers what it has found out about the running command."""
 
     def __init__(self, client: _Client, shared: _PreparedTexts) -> None:
         self._client, self._shared = client, shared
-        #: The statements and the key under which the command was looked for in vain.
-        self._uncompiled: tuple[NativeStatements, Key] | None = None
+        #: The arguments of `_explain_miss`, if the command was looked for in vain.
+        self._uncompiled: tuple[NativeStatements, Key, Sequence[Value], Key] | None = None
         #: Why no folded statement serves the command, and what compiles one if that is due.
         self._folded_reason: PythonReason | None = None
         self._compile: Callable[[], Awaitable[PythonReason]] | None = None
@@ -72,7 +80,7 @@ class NativeLookup:
         """Return why the core has no statement for a COM_QUERY, or None if it has one."""
         self._forget()
         self._sighting = Sighting(sql)
-        reason: PythonReason | None = PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT
+        reason: PythonReason | None = PythonReason.TOO_LARGE if len(sql) > MAX_CACHED_CHARS else PythonReason.TEXT
         if normalized is not None:
             reason = self._find_exact_text(native, sql, normalized)
         return None if reason in _UNCACHED and self._has_folded(native, ClientCommand(payload[1:])) else reason
@@ -120,8 +128,8 @@ class NativeLookup:
             ctx.activity.python_reason = PythonReason.PARAMETER
         elif running.errno and (is_uncached or running.command == "Prepare"):
             ctx.activity.python_reason = PythonReason.ERROR_OR_WARNING
-        elif is_uncached and uncompiled is not None and uncompiled[0].find_known(uncompiled[1]):
-            ctx.activity.python_reason = PythonReason.WARM_UP
+        elif is_uncached and uncompiled is not None and (reason := _explain_miss(*uncompiled)):
+            ctx.activity.python_reason = reason
         elif folded_reason is not None and ctx.activity.python_reason in _UNCACHED:
             ctx.activity.python_reason = folded_reason
 
@@ -129,7 +137,6 @@ class NativeLookup:
         self._uncompiled = self._folded_reason = self._compile = None
 
     def _find_known(self, native: NativeStatements, key: Key) -> KnownStatement | PythonReason:
-        self._uncompiled = native, key
         known = native.find_known(key)
         self._note_sighting(key, is_repeated=known is not None)
         return known or PythonReason.NOT_CACHED
@@ -143,9 +150,8 @@ class NativeLookup:
         self._note_sighting(key, is_repeated=True)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
+                self._uncompiled = native, normalized.key, normalized.literals, key
                 return known
-            if normalized.has_unusual_spelling and known.found is not None and known.found.headings:
-                return PythonReason.TEXT
             compiled = native.compile(self._client.ctx, key, known, sql, normalized.literals)
         elif key is not normalized.key and not isinstance(compiled, PythonReason):
             native.cache.add(sql, compiled)  # the core keeps only the recent variants
@@ -165,10 +171,12 @@ class NativeLookup:
         values = convert_numbers(values, prepared.numeric_placeholders)
         if (kinds := list_value_kinds(values)) is None:
             return PythonReason.PARAMETER
-        key = native.refine(prepared.make_key(kinds), prepared.values(values))
+        text_key = prepared.make_key(kinds)
+        key = native.refine(text_key, prepared.values(values))
         self._note_sighting(key, is_repeated=True)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
+                self._uncompiled = native, text_key, prepared.values(values), key
                 return known
             compiled = native.compile(self._client.ctx, key, known, prepared, values)
         if isinstance(compiled, PythonReason):
