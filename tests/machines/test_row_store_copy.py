@@ -1,4 +1,4 @@
-"""A reader of an encrypted cluster copies the row store of another machine."""
+"""A reader of an encrypted cluster copies the row store and the statement shapes of another machine."""
 
 from __future__ import annotations
 
@@ -26,6 +26,9 @@ def test_a_new_machine_copies_the_row_store(tmp_path):
         fleet.query(1, "INSERT INTO d.t SELECT (a.n * 50 + b.n) * 50 + c.n, 'secret' FROM d.n a, d.n b, d.n c")
         assert fleet.query(1, "SELECT COUNT(*) FROM d.t")[0][0] > LARGE_TABLE_ROWS
 
+        for number in (1, 2):
+            fleet.query(1, f"UPDATE d.t SET s = 'changed' WHERE id = {number}")
+
         def count_warm():
             return sum(one["is_warm"] for one in (fleet[1].status() or {}).get("instances", ()))
 
@@ -35,3 +38,8 @@ def test_a_new_machine_copies_the_row_store(tmp_path):
         assert "copied the row store of" in fleet[2].logs() and "is discarded" not in fleet.logs()
         assert fleet.query(2, "SELECT s, @@innodb_read_only FROM d.t WHERE id = 77777", "reader") == [("secret", 1)]
         assert [b"secret" in path.read_bytes() for path in tmp_path.rglob("row-store")] == [False, False]
+
+        def has_planned():
+            return fleet.query(2, "SHOW STATUS LIKE 'Aurora_plans_background_built'", "reader")[0][1] != "0"
+
+        wait_for(has_planned, 60, "the plan of the writer's statement", every_s=0.3)

@@ -129,6 +129,8 @@ class InstanceContext:
         self.phase: Phase = "starting"
         #: False until this instance has every commit that an earlier process may have served, and while it is cold.
         self.accepts_clients = False
+        #: True from the start until the stored list of shapes has been planned.
+        self.is_planning = False
         self.started_engine: Engine | None = None
         self.started_server: SqlServer | None = None
         self.stall_detector = StallDetector(confidential=root is not None)

@@ -23,6 +23,7 @@ from aurora_mysql.cluster.instance.log_settings import build_log_options, build_
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
 from aurora_mysql.cluster.instance.parameters import GroupParameters
+from aurora_mysql.cluster.instance.plan_warm_up.service import PlanWarmUp
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlFactory
 from aurora_mysql.cluster.instance.reporter import InstanceReporter
 from aurora_mysql.cluster.instance.role import WriterRole
@@ -83,6 +84,7 @@ class Instance:
         self._damage_watch: DamageWatch | None = None
         self._read_server: ReadServer | None = None
         self._load_recording: LoadRecording | None = None
+        self._plan_warm_up: PlanWarmUp | None = None
         self._stopping = asyncio.Event()
         self._role_lock = asyncio.Lock()
         role = self._role = WriterRole()
@@ -252,7 +254,9 @@ class Instance:
         server.follows_upgrade = lambda: self._requests.follows_upgrade
         watch_iam_settings(context)
         self._access.postgresql = None if postgresql is None else postgresql.start(context, executor)
-        await self._routing.start(self._access.postgresql)
+        self._plan_warm_up = PlanWarmUp(context, executor, lambda: self._routing.peers)
+        await self._plan_warm_up.start()
+        await self._routing.start(self._access.postgresql, self._plan_warm_up.exchange)
         context.garbage_collector.start()  # collects once, so do it before clients connect
         context.phase = "available"
         context.stall_detector.serving = True
@@ -264,6 +268,8 @@ class Instance:
         for service in (context.checkpointer, self._damage_watch):
             if service is not None:
                 service.stop()
+        if self._plan_warm_up is not None:
+            await self._plan_warm_up.stop()
         async with self._role_lock:
             if context.started_server is not None:
                 await context.started_server.drain(context.config.drain_timeout_s)

@@ -2,7 +2,7 @@
 
 A gateway proxies the clients of another machine's endpoints, and routers and forwarding readers open links. Each
 connection begins with a JSON header line that has the cluster's token and identifies the client. Other instances ask
-for the row store in the same way.
+for the row store and for the list of shapes in the same way.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import logging
 from collections.abc import Mapping
 from typing import Any, cast
 
+from aurora_mysql.cluster.instance.plan_warm_up.exchange import SHAPES_LINK, ShapeExchange
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.session.mysql.connection import Connection
@@ -36,10 +37,11 @@ async def listen_for_proxied(
     policy: ReadPolicy,
     postgresql: PostgresqlEndpoint | None = None,
     sender: StoreSender | None = None,
+    shapes: ShapeExchange | None = None,
 ) -> asyncio.Server:
     """Listen for proxied clients on a free loopback port."""
     return await server.loop.create_server(
-        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, sender), "127.0.0.1", 0, backlog=BACKLOG
+        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, sender, shapes), "127.0.0.1", 0, backlog=BACKLOG
     )
 
 
@@ -53,10 +55,12 @@ class _HeaderProtocol(asyncio.Protocol):
         policy: ReadPolicy,
         postgresql: PostgresqlEndpoint | None,
         sender: StoreSender | None,
+        shapes: ShapeExchange | None,
     ) -> None:
         self._server, self._endpoints, self._policy = server, endpoints, policy
         self._token = server.settings.cluster_token.encode()
         self._postgresql, self._sender = postgresql, sender
+        self._shapes = shapes
         self._line = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -75,6 +79,9 @@ class _HeaderProtocol(asyncio.Protocol):
                 raise ValueError("wrong cluster token")
             if header.get("link") == LINK and self._sender is not None:
                 self._sender.accept(self._transport, header)
+                return
+            if header.get("link") == SHAPES_LINK and self._shapes is not None:
+                self._shapes.accept(self._transport, header)
                 return
             if header["to"] == "writer" and not self._server.services.engine.is_writer:
                 raise ValueError("this instance is not the writer")

@@ -59,7 +59,13 @@ class InstanceReporter:
         """
         state = self._instance.phase
         is_catching_up = state == "available" and not self._instance.accepts_clients
-        return {**self.report(), "state": state, "catching_up": is_catching_up, "accepts_links": True}
+        return {
+            **self.report(),
+            "state": state,
+            "catching_up": is_catching_up,
+            "accepts_links": True,
+            "planning": self._instance.is_planning,
+        }
 
     def _lag_ms(self) -> float | None:
         lag_ms = 0.0 if self._instance.is_writer else self._instance.lag.lag_ms(time.time_ns() // 1000)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 
 from aurora_mysql.cluster.instance.commit_mark import CommitMark
 from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.plan_warm_up.exchange import ShapeExchange
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.instance.proxied_clients import listen_for_proxied
 from aurora_mysql.cluster.process.instance_rpc import PeerAddress, WriterAddress
@@ -34,7 +35,7 @@ class InstanceRouting:
         self.port = 0
         self.commit_mark: CommitMark
 
-    async def start(self, postgresql: PostgresqlEndpoint | None) -> None:
+    async def start(self, postgresql: PostgresqlEndpoint | None, shapes: ShapeExchange) -> None:
         """Listen on a free loopback port, and enable write forwarding. The instance's SQL server must exist."""
         instance = self._instance
         server = instance.server
@@ -49,7 +50,7 @@ class InstanceRouting:
         server.create_forwarder = create_forwarder
         instance.managed.watch(IDENTITY, lambda _: self._update_endpoints())
         self._sender = StoreSender(instance.engine.row_store)
-        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, self._sender)
+        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, self._sender, shapes)
         self.port = self._listener.sockets[0].getsockname()[1]
 
     def _update_endpoints(self) -> None:

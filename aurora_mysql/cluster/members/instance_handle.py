@@ -85,6 +85,11 @@ class InstanceHandle:
         return self.is_writer or (self.available and not self.heartbeat.get("catching_up"))
 
     @property
+    def is_planning(self) -> bool:
+        """True if it has just started, and is still planning its stored shapes."""
+        return self.heartbeat.get("planning", False)
+
+    @property
     def is_warm(self) -> bool:
         """True unless it is still loading tables or blocks. An instance of an earlier release doesn't say."""
         return bool(self.heartbeat.get("is_warm", True))

@@ -51,7 +51,7 @@ class InstanceReport(CacheReport, WriterReport, total=False):
 
     Attributes:
         passed_port: the port for proxied clients and links, once the instance accepts clients.
-        catching_up, accepts_links: reported only to the supervisor.
+        catching_up, accepts_links, planning: reported only to the supervisor.
         hydrating: reported only by an earlier release, which can't take a checkpoint meanwhile.
     """
 
@@ -71,6 +71,7 @@ class InstanceReport(CacheReport, WriterReport, total=False):
     engine: EngineStatus
     catching_up: bool
     accepts_links: bool
+    planning: bool
     hydrating: bool
 
 

@@ -8,12 +8,14 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from aurora_mysql.session.mysql.client import Client
+from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.shape_list import MAX_SHAPES, Sample, SessionKind, Shape, hash_pattern, hash_value
+from aurora_mysql.sql.parse.session_statements import list_session_variables
 from aurora_mysql.sql.parse.text_patterns import cut_any_length
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
 
-_MAX_COMMAND_BYTES = 64 << 10
+_MAX_SAMPLE_BYTES = 64 << 10
 _MAX_SIGHTINGS = 2 * MAX_SHAPES
 _VARIABLE_NAMES = (*SETTING_NAMES, "character_set_client", "character_set_results")
 #: Other statements are cheap to plan, and may contain passwords.
@@ -40,7 +42,7 @@ def record_shape(
 ) -> None:
     """Count a command that has reached Python, and list its shape at the second execution."""
     ctx = client.ctx
-    if sighting is None or len(sql) + len(execution) > _MAX_COMMAND_BYTES or not _LISTED_TYPE.match(sql):
+    if sighting is None or len(sql) + len(execution) > _MAX_SAMPLE_BYTES or not _LISTED_TYPE.match(sql):
         return
     shapes = client.server.services.shapes
     locks = reads_lock(client.server.services, ctx)
@@ -52,7 +54,9 @@ def record_shape(
     if len(shapes.sightings) >= _MAX_SIGHTINGS:
         shapes.sightings.clear()
     shapes.sightings[seen] = b""
-    if (shape_id is None and not sighting.is_repeated) or ctx.temporary.tables or client.password_expired:
+    if shape_id is None and not (sighting.is_repeated or _is_replayed(sql)):
+        return
+    if ctx.temporary.tables or client.password_expired:
         return
     if _TAKES_KEY.search(sql) or not (execution or _is_one_statement(sql, ctx.settings.backslash_escapes)):
         return
@@ -69,6 +73,11 @@ def record_shape(
 @lru_cache(maxsize=256)
 def _intern(session: SessionKind) -> SessionKind:
     return session
+
+
+def _is_replayed(sql: str) -> bool:
+    """Return True for a driver's query of variables, whose second execution never reaches Python."""
+    return len(sql) <= MAX_COMMAND_BYTES and list_session_variables(sql) is not None
 
 
 def _is_one_statement(sql: str, has_backslash_escapes: bool) -> bool:

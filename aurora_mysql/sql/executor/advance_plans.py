@@ -1,0 +1,61 @@
+"""Adds a statement to the plan cache and the text cache as its first execution would, but without running it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.executor.hints import planning_with_hints, read_hints
+from aurora_mysql.sql.executor.long_statements import is_worth_folding, try_read_sample
+from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, Planning
+from aurora_mysql.sql.executor.prepared_plans import bind_execution, learn_execution, list_cached_kinds
+from aurora_mysql.sql.executor.text_entries import ClientText, learn_text
+from aurora_mysql.sql.parse.bound_values import convert_numbers
+from aurora_mysql.sql.parse.grammar.statements import check_parameters
+from aurora_mysql.sql.parse.portability.scan import find_form_warnings
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Value
+
+
+async def plan_text(executor: Executor, ctx: SessionContext, sql: str) -> None:
+    """Plan a text with one statement. Raises the errors of planning and of the privilege check."""
+    planning = executor.planning
+    text = ClientText(sql, planning.environment(ctx), ctx.settings)
+    read_whole = partial(planning.read_statement, ctx, sql, ctx.settings.sql_mode)
+    statement = None
+    if is_worth_folding(sql):
+        statement = await try_read_sample(ctx, sql, read_whole, in_thread=len(sql) > LONG_SQL_THRESHOLD)
+    if statement is None:
+        statement = await read_whole()
+        check_parameters(statement)
+    warnings = find_form_warnings(statement)
+    cached, params = await _plan_and_check(planning, ctx, statement)
+    if statement.sample is None and planning.environment(ctx) == text.environment:
+        learn_text(executor.text_cache, executor.services, text, statement, cached, params, warnings)
+
+
+async def plan_execution(executor: Executor, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> None:
+    """Plan a prepared statement for these values. Raises the errors of planning and of the privilege check."""
+    planning = executor.planning
+    numeric = None
+    # The first plan shows at which placeholders later executions convert strings to numbers.
+    while numeric != prepared.numeric_placeholders:
+        numeric = prepared.numeric_placeholders
+        values = convert_numbers(params, numeric)
+        statement = await bind_execution(planning, ctx, prepared, values)
+        await _plan_and_check(planning, ctx, statement)
+        if not statement.units and list_cached_kinds(prepared, values) is not None:
+            await learn_execution(planning, executor.text_cache, ctx, prepared, statement, values)
+
+
+async def _plan_and_check(
+    planning: Planning, ctx: SessionContext, statement: Statement
+) -> tuple[CachedPlan, Sequence[Value]]:
+    with planning_with_hints(read_hints(statement) if statement.hints else None, planning.services.variables, ctx):
+        cached, params = await planning.plan_any(ctx, statement)
+    planning.check_privileges(ctx, cached)
+    return cached, params

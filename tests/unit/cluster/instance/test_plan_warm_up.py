@@ -1,0 +1,192 @@
+"""An instance plans another's listed shapes without running them, and its clients then wait for no plan."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+from contextlib import closing
+
+import mysql.connector
+import pymysql
+import pytest
+
+from aurora_mysql.cluster.instance.plan_warm_up.codec import decode_shapes, encode_shapes
+from aurora_mysql.cluster.instance.plan_warm_up.scheduler import QUIET_S, WarmUpScheduler
+from aurora_mysql.session.mysql.shape_planner import ShapePlanner
+from aurora_mysql.sql.context.shape_list import RECURRING_AFTER_S
+from tests.support.local_server import query, run_local_server
+from tests.support.native_server import count_native
+
+SCHEMA = (
+    "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(30), b VARBINARY(9), at TIMESTAMP NULL)",
+    "INSERT INTO t VALUES (1, 'a', NULL, '2020-01-01'), (2, 'b', NULL, '2020-01-02')",
+    "CREATE USER app",
+    "GRANT SELECT, INSERT, UPDATE, DELETE ON d.* TO app",
+)
+SETTINGS = {
+    "default": (),
+    "settings": ("SET time_zone = '+02:00', sql_mode = 'ANSI_QUOTES'", "SET NAMES utf8mb3"),
+    "serializable": ("SET transaction_isolation = 'SERIALIZABLE'", "SET autocommit = 0"),
+    "latin1": ("SET NAMES latin1",),
+}
+
+
+class Node:
+    """A server whose background planning the test drives, with a clock of its own."""
+
+    def __init__(self, server):
+        self.server = server
+        self.shapes = server.services.shapes
+        self.now_s = 0.0
+        self.shapes.clock = lambda: self.now_s
+        self.admin = server.connect()
+        for sql in SCHEMA:
+            query(self.admin, sql)
+        executor = server.services.run_inner
+        self.scheduler = server.call(lambda: WarmUpScheduler(executor, ShapePlanner(executor), lambda: self.now_s))
+
+    def learn(self, other):
+        shapes = decode_shapes(encode_shapes(other.shapes, None), None)
+        self.server.call(lambda: [self.shapes.add(shape) for shape in shapes])
+
+    def plan(self, after_s=0.0):
+        self.count("pending")
+        self.now_s += after_s
+        asyncio.run_coroutine_threadsafe(self.scheduler.plan_due(), self.server.loop).result(60)
+
+    def count(self, name):
+        return self.server.call(self.server.services.planning_counters.list_status)[f"Aurora_plans_{name}"]
+
+    def repeat(self, sql, times=2, **options):
+        with self.server.connect(**options) as connection:
+            return [query(connection, sql) for _ in range(times)]
+
+
+@pytest.fixture
+def old(tmp_path):
+    with run_local_server(tmp_path) as server, closing((node := Node(server)).admin):
+        yield node
+
+
+@pytest.fixture
+def new(tmp_path_factory):
+    with run_local_server(tmp_path_factory.mktemp("new")) as server, closing((node := Node(server)).admin):
+        yield node
+
+
+def run_round(node, number, settings, *, prepared):
+    """Return the results, the number of native statements, and the number of plans that the client waited for."""
+    ids = list(range(1, 20 + number))
+    statements = [
+        ("INSERT INTO t VALUES (%s, %s, NULL, %s)", (100 + number, f"v{number}", dt.datetime(2021, 1, 1 + number))),
+        ("UPDATE t SET v = %s WHERE id = %s", (f"w{number}", 100 + number)),
+        ("/* page */ SELECT v, at FROM t WHERE id = %s FOR UPDATE", (100 + number,)),
+        ("SELECT v FROM t WHERE id > %s ORDER BY id LIMIT %s", (number, "5" if prepared else 5)),
+        (f"SELECT id, at FROM t WHERE id IN ({', '.join(['%s'] * len(ids))}) ORDER BY id", ids),
+        ("SELECT /*+ SET_VAR(div_precision_increment = 2) */ id / 3 FROM t WHERE id = %s", (100 + number,)),
+        ("DELETE FROM t WHERE id = %s", (100 + number,)),
+    ]
+    options = {"user": "app", "database": "d", "autocommit": True, "use_pure": True, "ssl_disabled": True}
+    with mysql.connector.connect(host="127.0.0.1", port=node.server.port, **options) as connection:
+        for sql in settings:
+            connection.cmd_query(sql)
+        assert connection.sql_mode  # the driver asks for it once
+        before = count_native(node.server), node.count("built")
+        results = []
+        for sql, values in statements:
+            with connection.cursor(prepared=prepared) as cursor:
+                cursor.execute(sql, values)
+                results.append((cursor.description, cursor.description and cursor.fetchall(), cursor.rowcount))
+        native, built = count_native(node.server) - before[0], node.count("built") - before[1]
+        connection.commit()
+    return results, native, built
+
+
+@pytest.mark.parametrize(
+    ("settings", "prepared"), [("default", True), ("settings", False), ("serializable", False), ("latin1", True)]
+)
+def test_the_first_round_after_a_promotion_equals_a_steady_one(old, new, settings, prepared):
+    # The core folds no lists for a latin1 session, so each length has its own plan.
+    numbers = [1] * 4 if settings == "latin1" else [1, 2, 3, 4]
+    rounds = [run_round(old, number, SETTINGS[settings], prepared=prepared) for number in numbers]
+    assert rounds[0][2] >= 7
+    engine = new.server.services.engine
+    new.server.call(engine.become_reader)
+    new.learn(old)
+    new.plan()
+    new.server.volume.log = new.server.call(lambda: engine.become_writer(new.server.volume))
+    if settings == "serializable":  # only a writer's queries lock
+        new.plan()
+    assert run_round(new, numbers[-1], SETTINGS[settings], prepared=prepared) == (*rounds[-1][:2], 0)
+
+
+@pytest.mark.parametrize("sql", ["UPDATE t SET v = 'x' WHERE id = 1", "DELETE FROM t WHERE id = 77"])
+def test_a_reader_refuses_the_writes_that_it_has_compiled(old, new, sql):
+    old.repeat(sql)
+    new.server.call(new.server.services.engine.become_reader)
+    new.learn(old)
+    new.plan()
+    assert new.count("background_built") == 1
+    with pytest.raises(pymysql.MySQLError, match="1836"):
+        new.repeat(sql)
+
+
+def test_planning_runs_and_records_nothing(old, new):
+    old.repeat("REPLACE INTO t (id, v) VALUES (9, 'planted')")
+    old.repeat("SELECT GET_LOCK('planted', 0)")
+    old.repeat("SELECT CONCAT(v, 'planted') FROM t WHERE id = 1")
+    old.repeat("SHOW FULL COLUMNS FROM t")
+    services = new.server.services
+    records = []
+    new.server.call(lambda: services.statements.subscribe(records.append))
+    before = dict(services.status), services.engine.visible_lsn, services.processes.total_connections
+    new.learn(old)
+    assert new.count("pending") == 4
+    new.plan()
+    assert (new.count("pending"), len(new.shapes), records) == (0, 4, [])
+    assert (dict(services.status), services.engine.visible_lsn, services.processes.total_connections) == before
+    with new.server.connect(user="app") as connection, connection.cursor() as cursor:
+        cursor.execute("SELECT CONCAT(v, 'visible') FROM t WHERE id = 1")
+        assert (cursor.description[0][0], cursor.fetchall()) == ("CONCAT(v, 'visible')", (("avisible",),))
+    assert "planted" not in str(query(new.admin, "TABLE performance_schema.events_statements_summary_by_digest"))
+    assert query(new.admin, "SELECT IS_FREE_LOCK('planted')") == [(1,)]
+
+
+def test_single_executions_and_secrets_are_not_listed(old):
+    old.repeat("SELECT v FROM t WHERE id = 1", times=1)
+    old.repeat("ALTER USER app IDENTIFIED BY 'secret'")
+    old.repeat("SELECT 1; ALTER USER app IDENTIFIED BY 'secret'", client_flag=pymysql.constants.CLIENT.MULTI_STATEMENTS)
+    old.repeat("SELECT AES_ENCRYPT(v, 'secret') FROM t")
+    old.repeat("SELECT id FROM t WHERE v = 'a;b';")
+    assert [shape.sample.sql for shape in old.shapes if " t" in shape.sample.sql or "secret" in shape.sample.sql] == [
+        "SELECT id FROM t WHERE v = 'a;b';"
+    ]
+
+
+@pytest.mark.parametrize("change", ["REVOKE SELECT ON d.* FROM app", "DROP USER app", "DROP TABLE t"])
+def test_a_shape_that_can_no_longer_run_leaves_the_list(old, change):
+    old.repeat("SELECT v FROM t WHERE id = 1", user="app")
+    assert len(old.shapes) == 1
+    query(old.admin, change)
+    old.plan()
+    assert len(old.shapes) == 0
+    with pytest.raises(pymysql.MySQLError, match=r"1142|1045|1146"):
+        old.repeat("SELECT v FROM t WHERE id = 1", user="app")
+
+
+def test_after_a_schema_change_recurring_shapes_are_planned_first_and_bursts_when_it_is_quiet(old):
+    old.plan()
+    old.repeat("SELECT v FROM t WHERE id = 1")
+    old.repeat("SELECT * FROM t WHERE id = 1")
+    for _ in range(2):  # only the core sees these executions
+        count_native(old.server)
+        old.server.call(old.shapes.count_native_uses)
+        old.now_s += RECURRING_AFTER_S
+        old.repeat("SELECT * FROM t WHERE id = 2")
+    query(old.admin, "ALTER TABLE t ADD c INT DEFAULT 7")
+    for after_s, pending in ((0, 2), (1, 1), (QUIET_S, 0)):
+        old.plan(after_s)
+        assert old.count("pending") == pending
+    built = old.count("built")
+    assert old.repeat("SELECT * FROM t WHERE id = 2")[0][0][-1] == 7
+    assert (old.count("built"), old.count("background_built")) == (built, 2)
