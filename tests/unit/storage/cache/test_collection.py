@@ -116,12 +116,12 @@ class World:
         assert bool(created.origin_snapshot) == self.store.location.is_bucket
         own = CheckpointStore(target / "volume", created.cluster_id)
         yield from range(4)
-        self.check(state, own)
+        self.check(own.all()[0], own)
         assert scrub(own) == []
         OriginCopier(own).copy()
         assert created.origin_snapshot not in [one.name for one in self.store.snapshots()]
         yield from range(2)
-        self.check(state, own)
+        self.check(own.all()[0], own)
 
     def collect(self):
         yield
