@@ -79,7 +79,10 @@ def _build_concat(context: BindContext, e: FunctionCall) -> Expr:
 def _bind_case_change(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     (value,) = e.args
     if value.type.kind == "binary":  # it has no letters, so it stays what it is
-        return make_call(binder, e.operation, value.type, e.args, **value.copy_facts())
+        facts = value.copy_facts()
+        if value.origin is not None:  # a client would take the result for the table's column
+            facts.update(name="", origin=None, is_implicit=True)
+        return make_call(binder, e.operation, value.type, e.args, **facts)
     e.has_literals = True  # the result has characters that its column may lack
     return None
 
