@@ -6,6 +6,7 @@
 use serde::Deserialize;
 
 use super::estimates::{FIRST_PROBE_ENTRIES, MAX_PROBE_ENTRIES, PROBE_GROWTH, UNUSABLE};
+use super::footprint::{trim, trim_each, trim_search};
 use super::machine::Execution;
 use super::plan::{BufferId, CursorId, Instruction, Label, Register, Search};
 use crate::base::ids::TableId;
@@ -29,6 +30,16 @@ pub struct Choice {
     wanted: Option<Register>,
     /// Counts the rows that have passed all loops of the running candidate.
     matches: Register,
+}
+
+impl Choice {
+    /// Frees spare capacity, and returns the size in bytes.
+    pub(super) fn trim(&mut self) -> usize {
+        let trim_loop = |one: &mut Loop| trim(&mut one.reads) + trim(&mut one.probes);
+        size_of::<Self>()
+            + trim_each(&mut self.probes, trim_search)
+            + trim_each(&mut self.candidates, |candidate| trim_each(&mut candidate.loops, trim_loop))
+    }
 }
 
 #[derive(Deserialize)]

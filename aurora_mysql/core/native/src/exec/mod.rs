@@ -12,6 +12,7 @@ mod compare;
 pub mod cost;
 mod cursor;
 pub mod estimates;
+pub mod footprint;
 pub mod functions;
 mod grouping;
 pub mod locking;

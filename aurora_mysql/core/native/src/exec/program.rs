@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use super::MAX_WORK;
+use super::footprint::trim_code;
 use super::plan::{Code, Instruction, KeyPart};
 use crate::collation::Collation;
 use crate::values::key::{OrderedColumn, OrderedIndex};
@@ -14,6 +15,8 @@ const OVERRUN_WORK: usize = MAX_WORK / 4;
 /// A program with this many overruns in a row is tried ever more rarely, up to the second number.
 const MIN_BACKOFF: u32 = 4;
 const MAX_BACKOFF: u32 = 256;
+/// The typical size of the Python objects that a `PureFunction` keeps alive.
+const FUNCTION_BYTES: usize = 600;
 
 /// A Python function that depends only on its arguments. It takes and returns encoded values, or `None` if it fails.
 pub type PureFunction = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync>;
@@ -28,20 +31,27 @@ pub struct Program {
     pub(super) functions: Vec<Option<PureFunction>>,
     /// Some function of the program has no opcode.
     pub calls_python: bool,
+    pub size_bytes: usize,
     /// The number of consecutive executions that were overruns, or were skipped for that reason.
     overruns: AtomicU32,
 }
 
 impl Program {
     pub fn new(
-        code: Code,
+        mut code: Code,
         constants: Vec<u8>,
         collations: Vec<Arc<Collation>>,
         zone: Zone,
         functions: Vec<Option<PureFunction>>,
     ) -> Self {
         let calls_python = code.instructions.iter().any(|one| matches!(one, Instruction::Request { .. }));
-        Self { code, constants, collations, zone, functions, calls_python, overruns: 0.into() }
+        let zone_bytes = match &zone {
+            Zone::Named(named) => size_of_val(named.as_ref().transitions()),
+            Zone::Fixed { .. } => 0,
+        };
+        let function_bytes = size_of_val(functions.as_slice()) + FUNCTION_BYTES * functions.iter().flatten().count();
+        let size_bytes = size_of::<Self>() + trim_code(&mut code) + constants.capacity() + zone_bytes + function_bytes;
+        Self { code, constants, collations, zone, functions, calls_python, size_bytes, overruns: 0.into() }
     }
 
     /// Returns the index that has the sort keys of these columns.

@@ -55,6 +55,10 @@ impl Program {
         Ok(Self(Arc::new(machine::Program::new(code, encode_row(constants)?, collations, zone, functions))))
     }
 
+    fn __sizeof__(&self) -> usize {
+        self.0.size_bytes
+    }
+
     fn should_skip(&self) -> bool {
         self.0.should_skip()
     }

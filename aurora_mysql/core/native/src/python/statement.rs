@@ -1,7 +1,7 @@
 //! Builds compiled statements, and converts their records.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -13,7 +13,7 @@ use super::plan::Plan;
 use super::postgresql::PostgresqlCommand;
 use crate::postgresql::literals::make_key;
 use crate::session::postgresql::Interface;
-use crate::session::statement::{self, Action, Preparation, add_variant};
+use crate::session::statement::{self, Action, Preparation, add_variant, remove_variant};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
 use crate::session::template::Template;
 use crate::values::Values;
@@ -101,7 +101,16 @@ impl Statement {
             tag,
             totals,
             is_replicated_read: false.into(),
+            usage: Default::default(),
         })))
+    }
+
+    fn __sizeof__(&self) -> usize {
+        self.0.measure_bytes()
+    }
+
+    fn take_use(&self) -> bool {
+        self.0.usage.take()
     }
 
     #[staticmethod]
@@ -123,6 +132,7 @@ impl Statement {
             tag: Arc::new(tag),
             totals: Default::default(),
             is_replicated_read: false.into(),
+            usage: Default::default(),
         })))
     }
 }
@@ -142,6 +152,16 @@ impl PreparedText {
         let replaced = std::mem::replace(&mut *variants, added);
         drop((variants, replaced)); // The lock first, because this can run Python code.
     }
+
+    fn remove(&self, statement: &Statement) {
+        let mut variants = self.0.variants.write().unwrap();
+        *variants = remove_variant(&variants, &statement.0);
+    }
+}
+
+fn make_text_key(sql: &Bound<PyString>) -> PyResult<Vec<u8>> {
+    let key = encode_sql(sql)?.and_then(|sql| Some(Query::parse(&sql)?.key));
+    key.ok_or_else(|| PyValueError::new_err("the text can't be cached"))
 }
 
 #[pyclass(frozen)]
@@ -155,9 +175,22 @@ impl StatementCache {
     }
 
     fn add(&self, sql: &Bound<PyString>, statement: &Statement) -> PyResult<()> {
-        let key = encode_sql(sql)?.and_then(|sql| Some(Query::parse(&sql)?.key));
-        self.add_variant(key.ok_or_else(|| PyValueError::new_err("the text can't be cached"))?, statement);
+        self.add_variant(make_text_key(sql)?, statement);
         Ok(())
+    }
+
+    fn remove(&self, sql: &Bound<PyString>, statement: &Statement) -> PyResult<()> {
+        self.remove_variant(&make_text_key(sql)?, statement);
+        Ok(())
+    }
+
+    fn remove_variant(&self, key: &[u8], statement: &Statement) {
+        let mut by_key = self.0.by_key.write().unwrap();
+        let Some(variants) = by_key.get_mut(key) else { return };
+        *variants = remove_variant(variants, &statement.0);
+        if variants.is_empty() {
+            by_key.remove(key);
+        }
     }
 
     fn add_variant(&self, key: Vec<u8>, statement: &Statement) {
@@ -174,19 +207,31 @@ impl StatementCache {
     }
 
     fn open_prepared(&self, sql: &[u8], context: &[u8]) -> PreparedText {
-        let key = [context, sql].concat();
+        let key: Arc<[u8]> = [context, sql].concat().into();
+        let mut texts = self.0.texts.write().unwrap();
+        if let Some(text) = texts.get(&key).and_then(Weak::upgrade) {
+            return PreparedText(text);
+        }
         let (sql, cache, variants) = (sql.to_vec(), Arc::downgrade(&self.0), Default::default());
-        let create = |key: &Vec<u8>| {
-            Arc::new(statement::PreparedText { sql, key: key.clone(), cache, variants, may_fold: false.into() })
-        };
-        PreparedText(self.0.texts.write().unwrap().entry(key).or_insert_with_key(create).clone())
+        let text = Arc::new(statement::PreparedText { sql, key: key.clone(), cache, variants, may_fold: false.into() });
+        texts.insert(key, Arc::downgrade(&text));
+        PreparedText(text)
     }
 
     fn add_preparation(&self, sql: &str, text: &PreparedText, parameter_count: usize, response: &[u8], tag: Py<PyAny>) {
         let (text, response, tag) = (text.0.clone(), response.to_vec(), Arc::new(tag));
-        let preparation = Arc::new(Preparation { text, parameter_count, response, tag });
+        let preparation = Arc::new(Preparation { text, parameter_count, response, tag, usage: Default::default() });
         let replaced = self.0.preparations.write().unwrap().insert(sql.into(), preparation);
         drop(replaced);
+    }
+
+    fn take_preparation_use(&self, sql: &str) -> bool {
+        self.0.preparations.read().unwrap().get(sql.as_bytes()).is_some_and(|preparation| preparation.usage.take())
+    }
+
+    fn remove_preparation(&self, sql: &str) {
+        let removed = self.0.preparations.write().unwrap().remove(sql.as_bytes());
+        drop(removed);
     }
 
     fn clear(&self) {

@@ -43,7 +43,11 @@ impl TableDescription {
     #[new]
     fn new(json: &str, keys: &Program, programs: Vec<Bound<Program>>, initial: &Bound<PyTuple>) -> PyResult<Self> {
         let (definition, programs) = (serde_json::from_str(json).map_err(to_value_error)?, unwrap_programs(programs));
-        Ok(Self(Arc::new(Table { definition, keys: keys.0.clone(), programs, initial: encode_row(initial)? })))
+        Ok(Self(Arc::new(Table::new(definition, keys.0.clone(), programs, encode_row(initial)?))))
+    }
+
+    fn __sizeof__(&self) -> usize {
+        self.0.size_bytes
     }
 }
 
@@ -60,7 +64,11 @@ impl WritePlan {
         constants: &Bound<PyTuple>,
     ) -> PyResult<Self> {
         let (rules, programs) = (serde_json::from_str(json).map_err(to_value_error)?, unwrap_programs(programs));
-        Ok(Self(Arc::new(Plan { table: table.0.clone(), rules, programs, constants: encode_row(constants)? })))
+        Ok(Self(Arc::new(Plan::new(table.0.clone(), rules, programs, encode_row(constants)?))))
+    }
+
+    fn __sizeof__(&self) -> usize {
+        self.0.size_bytes
     }
 }
 

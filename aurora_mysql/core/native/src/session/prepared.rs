@@ -49,7 +49,8 @@ impl PreparedStatements {
     /// Runs COM_STMT_PREPARE. `status` has the session's status flags.
     pub fn open(&mut self, preparation: &Preparation, status: u16, out: &mut Vec<u8>) -> Option<()> {
         (self.room, self.last_id) = (self.room.checked_sub(1)?, self.last_id.checked_add(1)?);
-        let Preparation { text, parameter_count, response, tag } = preparation;
+        let Preparation { text, parameter_count, response, tag, usage } = preparation;
+        usage.mark();
         let (text, parameter_count, new_tag) = (text.clone(), *parameter_count, Some(tag.clone()));
         let prepared = Prepared { text, parameter_count, types: Vec::new(), new_tag, has_new_types: true };
         self.by_id.insert(self.last_id, prepared);
@@ -88,7 +89,7 @@ impl PreparedStatements {
     pub fn follow_cache(&mut self, id: u32, cache: &Arc<StatementCache>) -> Option<()> {
         let text = &mut self.by_id.get_mut(&id)?.text;
         if text.cache.as_ptr() != Arc::as_ptr(cache) {
-            let found = cache.texts.read().unwrap().get(&text.key)?.clone();
+            let found = cache.texts.read().unwrap().get(&text.key)?.upgrade()?;
             *text = found;
         }
         Some(())

@@ -65,6 +65,7 @@ pub fn get_second() -> u64 {
 impl Runner {
     /// Notes a statement that has run. It stays the session's last one if its transaction `stays_open`.
     pub(super) fn note_statement(&mut self, core: &Core, statement: &Statement, command: &[u8], stays_open: bool) {
+        statement.usage.mark();
         let second = get_second();
         let is_sampled = std::mem::replace(&mut self.ready_second, second) != second;
         let describe = || {

@@ -30,6 +30,7 @@ pub struct Table {
     pub programs: Vec<Arc<Program>>,
     /// The encoded row that a new row starts from. It has the constant defaults.
     pub initial: Vec<u8>,
+    pub size_bytes: usize,
 }
 
 impl std::ops::Deref for Table {
@@ -157,6 +158,8 @@ pub struct Plan {
     pub programs: Vec<Arc<Program>>,
     /// Encoded values.
     pub constants: Vec<u8>,
+    /// The memory of the plan without its table.
+    pub size_bytes: usize,
 }
 
 #[derive(Default, Deserialize)]

@@ -8,6 +8,7 @@ mod cascade;
 mod change;
 mod conversion_cache;
 pub mod description;
+mod footprint;
 mod foreign_keys;
 mod ids;
 mod insert;
