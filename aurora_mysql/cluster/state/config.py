@@ -269,8 +269,9 @@ class ClusterConfig:
     """The size limit of the row store's file. 0 keeps that file in memory."""
     disk_cache_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=64 * _MIB)
     """The disk space for the DuckDB file and the row store together. 0 means no limit."""
-    plan_cache_bytes: int = ENGINE.add(64 * _MIB, between=(_MIB, _TIB))
-    """The memory for cached plans and other data about statements that the instance has seen before."""
+    plan_cache_bytes: int = ENGINE.add(64 * _MIB, between=(_MIB, _TIB), depends_on_memory=True)
+    """The memory for [cached plans and compiled statements](operate/capacity.md#the-plan-cache). By default, an eighth
+    of the machine's memory is divided among the instances, and each gets from 64 MiB to 1 GiB."""
     uncommitted_rows_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB))
     """The memory for the rows of all open transactions. Beyond it, they spill to disk. 0 means 1/64 of the machine's or
     container's memory."""

@@ -20,7 +20,7 @@ from aurora_mysql.cluster.state.config_values import (
     normalize_host,
     read_document,
 )
-from aurora_mysql.cluster.state.host_defaults import duckdb_share_bytes, row_store_share_bytes
+from aurora_mysql.cluster.state.host_defaults import duckdb_share_bytes, plan_cache_share_bytes, row_store_share_bytes
 from aurora_mysql.cluster.state.memory_shares import SHARED_SETTINGS, divide_memory, list_memory_warnings
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.system_memory import memory_bytes
@@ -88,6 +88,7 @@ def _size_caches(config: ClusterConfig) -> ClusterConfig:
         sizes = {
             "row_store_bytes": row_store_share_bytes(memory_bytes(), instances),
             "memory_limit_bytes": duckdb_share_bytes(memory_bytes(), instances),
+            "plan_cache_bytes": plan_cache_share_bytes(memory_bytes(), instances),
             **given,
         }
     return dataclasses.replace(config, **sizes)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 _MIN_ROW_STORE_BYTES, _MAX_ROW_STORE_BYTES = 64 << 20, 4 << 30
 _MIN_DUCKDB_BYTES, _MAX_DUCKDB_BYTES = 128 << 20, 1 << 30
+_MIN_PLAN_CACHE_BYTES, _MAX_PLAN_CACHE_BYTES = 64 << 20, 1 << 30
 
 
 def row_store_share_bytes(memory_bytes: int, instances: int) -> int:
@@ -11,6 +12,11 @@ def row_store_share_bytes(memory_bytes: int, instances: int) -> int:
     memory, because DuckDB and the page cache need the rest.
     """
     return min(max(memory_bytes // 4 // instances, _MIN_ROW_STORE_BYTES), _MAX_ROW_STORE_BYTES)
+
+
+def plan_cache_share_bytes(memory_bytes: int, instances: int) -> int:
+    """Return the default `plan_cache_bytes`. Together, a machine's instances get an eighth of its memory."""
+    return min(max(memory_bytes // 8 // instances, _MIN_PLAN_CACHE_BYTES), _MAX_PLAN_CACHE_BYTES)
 
 
 def duckdb_share_bytes(memory_bytes: int, instances: int) -> int:

@@ -9,6 +9,7 @@ from typing import NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.group_parameters import ParameterValue
+from aurora_mysql.cluster.state.host_defaults import plan_cache_share_bytes
 from aurora_mysql.cluster.state.managed_settings import SettingsName
 from aurora_mysql.storage.buckets.access import BucketAccess
 
@@ -86,6 +87,9 @@ def apply_resources(
         row_store_bytes=max(resources.memory_bytes // 4, _MIN_ROW_STORE_BYTES),
         duckdb_threads=max(resources.threads, 1),
     )
+    if "plan_cache_bytes" not in config.said:
+        share_bytes = min(config.plan_cache_bytes, plan_cache_share_bytes(resources.memory_bytes, 1))
+        sized = dataclasses.replace(sized, plan_cache_bytes=share_bytes)
     return sized, resources
 
 
