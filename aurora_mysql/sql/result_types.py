@@ -7,7 +7,7 @@ from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.sql.result import ResultColumn
-from aurora_mysql.util.memoize import identity_cache
+from aurora_mysql.util.memoize import attribute_cache
 
 NOT_NULL, PRI_KEY, UNIQUE_KEY, MULTIPLE_KEY, BLOB = 1, 2, 4, 8, 16
 UNSIGNED, ZEROFILL, BINARY, ENUM, AUTO_INCREMENT, TIMESTAMP, SET = 32, 64, 128, 256, 512, 1024, 2048
@@ -122,7 +122,7 @@ def from_type(name: str, column_type: ColumnType) -> ResultColumn:
     )
 
 
-@identity_cache(entries=256)
+@attribute_cache
 def _key_flags(table: Table) -> dict[str, int]:
     """Return the flags that a table's indexes give its columns, by lower-case column name."""
     by_name: dict[str, int] = {}

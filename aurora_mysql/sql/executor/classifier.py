@@ -61,7 +61,7 @@ _PERSIST = frozenset(("persist", "persist_only"))
 _WRITER_STATE = frozenset(("read_only", "super_read_only", "gtid_executed"))
 #: A longer token is a literal.
 _MAX_NAME_CHARS = 140
-_MAX_CACHED = 2048
+_MAX_CACHED = 4096
 #: Longer SQL text is not worth tokenizing twice.
 MAX_CLASSIFIED_CHARS = 1 << 20
 
@@ -81,7 +81,7 @@ class Classifier:
         definitions = self._get_definitions(catalog)
         normalized = cut(sql) if "\\" not in sql and '"' not in sql else None  # sql_mode decides what these mean
         text = sql if normalized is None else normalized.key
-        key = (text, source.sql_mode, source.database)
+        key = (text, source.sql_mode, source.database.lower() in SYSTEM_SCHEMAS)
         access = self._cache.get(key)
         if access is None:
             access, is_cacheable = _classify_text(source, ctx, definitions)

@@ -9,7 +9,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import Positions, StoreLayout, list_stored_columns
-from aurora_mysql.util.memoize import identity_cache
+from aurora_mysql.util.memoize import attribute_cache
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class TableIndexes:
     inverted: dict[str, TableIndex]
 
 
-@identity_cache(entries=256)
+@attribute_cache
 def describe_indexes(table: Table) -> TableIndexes:
     layout, key = StoreLayout(TableKeys(table)), table.key_positions
     name = "" if table.key_index is None else table.key_index.name

@@ -25,6 +25,9 @@ from aurora_mysql.util.recursion_limit import check_stack_reserve
 #: Limits the memory of a session's frames. It allows the largest max_sp_recursion_depth, also for two procedures.
 _MAX_DEPTH = 600
 
+#: This many programs of each kind stay parsed. A program that is parsed again must also be compiled again.
+MAX_PARSED_PROGRAMS = 8192
+
 
 @dataclass(frozen=True, eq=False)
 class Program:
@@ -41,7 +44,7 @@ class Program:
         return self.flow.variables[len(self.parameters)]
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def routine_program(routine: Routine, *, is_new: bool = False) -> Program:
     """Parse a routine. See :class:`BodyParser` for `is_new` and the errors."""
     parameters = parse_parameters(routine.parameters, routine.kind, routine.creation.database_collation, is_new=is_new)
@@ -49,12 +52,12 @@ def routine_program(routine: Routine, *, is_new: bool = False) -> Program:
     return _parse(routine.body, routine.kind, parameters, routine.creation, is_new, returns)
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def trigger_program(trigger: Trigger, *, is_new: bool = False) -> Program:
     return _parse(trigger.body, "TRIGGER", [], trigger.creation, is_new)
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def event_program(event: Event, *, is_new: bool = False) -> Program:
     return _parse(event.body, "EVENT", [], event.creation, is_new)
 

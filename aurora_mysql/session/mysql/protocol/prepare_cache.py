@@ -11,13 +11,15 @@ from aurora_mysql.session.mysql.protocol.wire import frame
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.prepared_statement import Prepared
 
-#: The packet header, the OK byte and the statement id.
-_HEAD = struct.Struct("<IBI")
+#: The statement id follows the packet header and the OK byte.
+_ID_OFFSET = 5
 _SEQUENCE_NUMBERS = 256
 
 
-def _frame_definitions(packets: list[bytes]) -> bytes:
-    return b"".join(frame(packet, sequence % _SEQUENCE_NUMBERS) for sequence, packet in enumerate(packets, 2))
+def _frame_definitions(packets: list[bytes], earlier_count: int = 0) -> bytes:
+    return b"".join(
+        frame(packet, sequence % _SEQUENCE_NUMBERS) for sequence, packet in enumerate(packets, 2 + earlier_count)
+    )
 
 
 #: The definitions of parameters differ only in their sequence numbers, so they repeat after these.
@@ -33,30 +35,24 @@ class PreparedText:
         deprecate_eof: the client expects no EOF packet after definitions.
     """
 
-    __slots__ = ("_collation", "_deprecate_eof", "_first", "_rest", "prepared")
+    __slots__ = ("_eof_ends", "_response", "prepared")
 
     def __init__(self, prepared: Prepared, collation: str, *, deprecate_eof: bool) -> None:
         self.prepared = prepared
-        self._collation = collation
-        self._deprecate_eof = deprecate_eof
-        self._first = frame(server_packets.prepare_ok(0, len(prepared.columns or ()), prepared.param_count, 0), 1)
-        #: The bytes after the statement id, keyed by the session's status flags.
-        self._rest: dict[int, bytes] = {}
+        ending = [] if deprecate_eof else [server_packets.eof(0)]
+        cycles, rest = divmod(prepared.param_count, _SEQUENCE_NUMBERS)
+        parameters = [server_packets.PARAMETER_DEFINITION] * rest + ending if prepared.param_count else []
+        columns = [server_packets.column_definition(column, collation) for column in prepared.columns or ()]
+        start = frame(server_packets.prepare_ok(0, len(columns), prepared.param_count, 0), 1)
+        start += _PARAMETER_CYCLE * cycles + _frame_definitions(parameters)
+        self._response = start + _frame_definitions(columns + ending if columns else [], len(parameters))
+        ends = ((parameters, len(start)), (columns, len(self._response)))
+        #: An EOF packet ends with the session's status flags.
+        self._eof_ends = tuple([end for packets, end in ends if packets and ending])
 
     def build_response(self, statement_id: int, status: int) -> bytes:
-        status = 0 if self._deprecate_eof else status
-        rest = self._rest.get(status)
-        if rest is None:
-            rest = self._rest[status] = self._first[_HEAD.size :] + self._definitions(status)
-        header = int.from_bytes(self._first[:4], "little")
-        return _HEAD.pack(header, 0, statement_id) + rest
-
-    def _definitions(self, status: int) -> bytes:
-        ending = [] if self._deprecate_eof else [server_packets.eof(status)]
-        cycles, rest = divmod(self.prepared.param_count, _SEQUENCE_NUMBERS)
-        out = [server_packets.PARAMETER_DEFINITION] * rest + ending if self.prepared.param_count else []
-        if self.prepared.columns:
-            out += [
-                server_packets.column_definition(column, self._collation) for column in self.prepared.columns
-            ] + ending
-        return _PARAMETER_CYCLE * cycles + _frame_definitions(out)
+        response = bytearray(self._response)
+        struct.pack_into("<I", response, _ID_OFFSET, statement_id)
+        for end in self._eof_ends:
+            struct.pack_into("<H", response, end - 2, status)
+        return bytes(response)
