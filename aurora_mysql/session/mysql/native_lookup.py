@@ -10,7 +10,6 @@ from typing import Protocol
 from aurora_mysql.core import _native
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
-from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.shape_recorder import Sighting
 from aurora_mysql.session.mysql.statement_state import Statement
@@ -20,10 +19,10 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.executor.folded_statements import ClientCommand
-from aurora_mysql.sql.executor.native_statements import NativeStatements, Preparation
+from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
-from aurora_mysql.sql.parse.tokens.statement import has_invalid_bytes
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, has_invalid_bytes
 from aurora_mysql.sql.result import Value
 
 #: The positions of the flags and of the parameters in COM_STMT_EXECUTE.
@@ -39,10 +38,6 @@ class _Client(Protocol):
     def ctx(self) -> SessionContext: ...
 
 
-class _PreparedTexts(Protocol):
-    def find_prepared(self, sql: str) -> PreparedText | None: ...
-
-
 def _explain_miss(native: NativeStatements, key: Key, values: Sequence[Value], missed: Key) -> PythonReason | None:
     """Return why the text cache lacked the variant `missed` of `key`, or None if running it has added no entry."""
     if (known := native.find_known(native.refine(key, values))) is None:
@@ -54,10 +49,12 @@ def _explain_miss(native: NativeStatements, key: Key, values: Sequence[Value], m
 class NativeLookup:
     """Belongs to one session, and remembers what it has found out about the running command."""
 
-    def __init__(self, client: _Client, shared: _PreparedTexts) -> None:
-        self._client, self._shared = client, shared
+    def __init__(self, client: _Client) -> None:
+        self._client = client
         #: The arguments of `_explain_miss`, if the command was looked for in vain.
         self._uncompiled: tuple[NativeStatements, Key, Sequence[Value], Key] | None = None
+        #: Repeats that search, which compiles the statement if it has a plan by then.
+        self._search_again: Callable[[], object] | None = None
         #: Why no folded statement serves the command, and what compiles one if that is due.
         self._folded_reason: PythonReason | None = None
         self._compile: Callable[[], Awaitable[PythonReason]] | None = None
@@ -106,9 +103,8 @@ class NativeLookup:
         text = native.get_prepared(prepared.make_key(None))
         if may_fold:
             text.allow_folding()
-        shared = None if sql in native.preparations else self._shared.find_prepared(sql)
-        if is_current and shared is not None and shared.prepared.source == prepared.source:
-            native.add_preparation(Preparation(shared.prepared, shared.build_response(0, 0), may_fold))
+        if is_current:
+            native.answer_in_core(prepared, may_fold=may_fold)
         self._forget()
         return text
 
@@ -121,7 +117,6 @@ class NativeLookup:
     def refine_reason(self, running: RunningStatement) -> None:
         """Replace the reason of a command that has ended in Python, if running it has shown a better one."""
         ctx, uncompiled, folded_reason = self._client.ctx, self._uncompiled, self._folded_reason
-        self._forget()
         is_uncached = ctx.activity.python_reason is PythonReason.NOT_CACHED
         may_be_parameter = is_uncached or ctx.activity.python_reason is PythonReason.JUST_LEFT_CORE
         if may_be_parameter and list_value_kinds(running.params) is None:
@@ -132,9 +127,20 @@ class NativeLookup:
             ctx.activity.python_reason = reason
         elif folded_reason is not None and ctx.activity.python_reason in _UNCACHED:
             ctx.activity.python_reason = folded_reason
+        self._compile_early(running)
+        self._forget()
 
     def _forget(self) -> None:
-        self._uncompiled = self._folded_reason = self._compile = None
+        self._uncompiled = self._folded_reason = self._compile = self._search_again = None
+
+    def _compile_early(self, running: RunningStatement) -> None:
+        """Compile the command that has just been planned, if its plan may be evicted before it runs again."""
+        if self._uncompiled is None or self._search_again is None or running.errno:
+            return
+        native = self._uncompiled[0]
+        if running.type in PARAMETERIZED_STATEMENTS and native.should_compile_early(self._client.ctx):
+            self._search_again()
+            self._sighting = None
 
     def _find_known(self, native: NativeStatements, key: Key) -> KnownStatement | PythonReason:
         known = native.find_known(key)
@@ -151,6 +157,7 @@ class NativeLookup:
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 self._uncompiled = native, normalized.key, normalized.literals, key
+                self._search_again = partial(self._find_exact_text, native, sql, normalized)
                 return known
             compiled = native.compile(self._client.ctx, key, known, sql, normalized.literals)
         elif key is not normalized.key and not isinstance(compiled, PythonReason):
@@ -177,6 +184,7 @@ class NativeLookup:
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 self._uncompiled = native, text_key, prepared.values(values), key
+                self._search_again = partial(self._find_exact_prepared, native, payload, prepared, types)
                 return known
             compiled = native.compile(self._client.ctx, key, known, prepared, values)
         if isinstance(compiled, PythonReason):

@@ -93,7 +93,7 @@ class NativeSession:
         self._skips_next = False
         #: Why the core has declined a command when the session last left it, if the core knew.
         self._declined: PythonReason | None = None
-        self.lookup = NativeLookup(client, shared)
+        self.lookup = NativeLookup(client)
         self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
         if not self._channel.is_link:
             self._lend_after = min(_NEW_SESSION_FACTOR * LEND_AFTER, _MAX_LEND_AFTER)

@@ -25,7 +25,7 @@ from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.statements.transactions.statements import settings_flags
 
 #: All states are dropped when they and their replies take more memory.
-MAX_BYTES = 8 << 20
+MAX_BYTES = 32 << 20
 _ENTRY_BYTES = 2000
 
 

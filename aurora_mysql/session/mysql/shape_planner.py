@@ -49,7 +49,7 @@ class _Session(NamedTuple):
 
     def find_prepared(self, sql: str) -> PreparedText | None:
         native = self.find_statements()
-        return None if native is None else native.prepared_texts.get(sql)
+        return None if native is None else native.find_answer(sql)
 
 
 class ShapePlanner:
@@ -104,7 +104,7 @@ async def _plan_query(session: _Session, sample: Sample) -> None:
     sql = sample.sql
     encoded = sql.encode(errors="surrogateescape")
     normalized = cut(sql) if "\\" not in sql or session.ctx.settings.backslash_escapes else None
-    lookup = NativeLookup(session, session)
+    lookup = NativeLookup(session)
 
     def try_compile() -> bool:
         if (native := session.find_statements()) is None:
@@ -120,7 +120,7 @@ async def _plan_query(session: _Session, sample: Sample) -> None:
 async def _plan_prepared(session: _Session, sample: Sample) -> None:
     prepared = (session.find_prepared(sample.sql) or await _prepare(session, sample.sql)).prepared
     types = sample.types
-    lookup = NativeLookup(session, session)
+    lookup = NativeLookup(session)
 
     def try_compile() -> bool:
         if (native := session.find_statements()) is None:
@@ -146,7 +146,7 @@ async def _prepare(session: _Session, sql: str) -> PreparedText:
     prepared = await session.executor.prepare(session.ctx, session.ctx.make_source(sql))
     text = PreparedText(prepared, session.results.collation, deprecate_eof=session.results.deprecates_eof)
     if prepared.shared and len(sql) <= MAX_CACHED_CHARS and native is not None and native.is_current:
-        native.add_prepared_text(sql, text)
+        native.add_answer(text)
     return text
 
 

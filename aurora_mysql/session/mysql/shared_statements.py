@@ -46,8 +46,8 @@ class SharedStatements:
     def find_prepared(self, sql: str) -> PreparedText | None:
         """Return what an equivalent session has prepared for a text."""
         shared = self.find()
-        return None if shared is None else shared.prepared_texts.get(sql)
+        return None if shared is None else shared.find_answer(sql)
 
     def add_prepared(self, text: PreparedText) -> None:
         if text.prepared.shared and len(text.prepared.sql) <= MAX_CACHED_CHARS and (shared := self.find()) is not None:
-            shared.add_prepared_text(text.prepared.sql, text)
+            shared.add_answer(text)

@@ -7,6 +7,7 @@ the event loop runs a long statement with the same plan (see `long_statements.py
 from __future__ import annotations
 
 import logging
+import weakref
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -19,7 +20,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CachedPlan
+from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan, Part
+from aurora_mysql.sql.executor.caches.native_entries import CompiledEntry
 from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement
 from aurora_mysql.sql.executor.command_columns import describe_columns, require_spelling
@@ -54,43 +56,63 @@ class ClientCommand(NamedTuple):
         return None if fields is None else Folded(*fields)
 
 
-class _Variant(NamedTuple):
-    key: bytes
-    statement: _native.Statement
-    requirements: Requirements
-
-
 class FoldedStatements:
     """The folded statements of equivalent sessions."""
 
-    def __init__(self, planning: Planning, cache: _native.StatementCache, results: ResultFormat) -> None:
+    def __init__(self, planning: Planning, cache: _native.StatementCache, results: ResultFormat, owner: Part) -> None:
         self._planning, self._cache, self._results = planning, cache, results
+        self._owner = weakref.ref(owner)
         #: For each key that has been seen, the number of its compiled variants, or why it gets no more.
         self._states: dict[bytes, int | PythonReason] = {}
-        self.variants: list[_Variant] = []
+        #: The variants, and for each state an entry without a statement.
+        self._entries: dict[CompiledEntry, None] = {}
 
     def clear(self) -> None:
-        self.variants.clear()
+        for entry in self._entries:
+            self._planning.memory.release(entry)
+        self._entries.clear()
         self._states.clear()
 
     def inherit(self, older: FoldedStatements, is_valid: Callable[[Requirements], bool]) -> None:
         """Take over the valid variants. The other statements are compiled again at their next execution."""
-        counts = dict.fromkeys(older._states, 0)
-        for variant in older.variants:
-            if is_valid(variant.requirements):
-                self._keep(variant)
-                counts[variant.key] = counts.get(variant.key, 0) + 1
-        self._states.update(counts)
+        entries = [entry for entry in older._entries if is_valid(entry.requirements)]
+        self._states = dict.fromkeys(older._states, 0)
+        older.clear()
+        for entry in entries:
+            if isinstance(entry.statement, _native.Statement):
+                self._count(entry.key, 1)
+            self._keep(entry)
 
-    def _keep(self, variant: _Variant) -> None:
-        self.variants.append(variant)
-        self._cache.add_variant(variant.key, variant.statement)
+    def _count(self, key: bytes, step: int) -> None:
+        if isinstance(count := self._states.get(key), int):
+            self._states[key] = max(count + step, 0)
+
+    def _keep(self, entry: CompiledEntry) -> None:
+        if (owner := self._owner()) is None:
+            return  # a newer cache has replaced it during the planning
+        entry.owner = owner
+        entry.remove = self._remove
+        self._entries[entry] = None
+        if isinstance(entry.statement, _native.Statement):
+            self._cache.add_variant(entry.key, entry.statement)
+        self._planning.memory.add(entry)
+
+    def _remove(self, entry: CompiledEntry) -> None:
+        del self._entries[entry]
+        if isinstance(entry.statement, _native.Statement):
+            self._cache.remove_variant(entry.key, entry.statement)
+            self._count(entry.key, -1)
+        else:
+            del self._states[entry.key]
 
     def find_obstacle(self, command: ClientCommand, folded: Folded) -> PythonReason | None:
         """Count an execution that no variant serves. Return why it should not be compiled now, if there is a reason."""
         if (state := self._states.get(folded.key)) is None:
-            self._planning.memory.add(ENTRY_BYTES + len(folded.key))
-            self._states[folded.key] = 0
+            seen = CompiledEntry(
+                folded.key, PythonReason.WARM_UP, 0, Requirements(None, ()), self._planning.memory.shared
+            )
+            self._states[seen.key] = 0
+            self._keep(seen)
             # Many short statements never recur. Compared with a long one, its sample is cheap to plan.
             return PythonReason.WARM_UP if len(command.sql) <= LONGEST_CHARS else None
         return state if isinstance(state, PythonReason) else PythonReason.LITERAL if state >= _MAX_VARIANTS else None
@@ -135,14 +157,14 @@ class FoldedStatements:
             PythonReason.CLAUSE,
         )
         planning.check_privileges(ctx, cached)
-        planning.memory.add(cached.size_bytes + 3 * len(folded.sample))
+        cached.is_superseded = True
         self._keep(self._build(ctx, statement, cached, folded, is_binary=is_binary))
         # The units may differ in a literal that the plan depends on.
         require((again := command.fold(self._cache)) and again.is_compiled, PythonReason.LITERAL)
 
     def _build(
         self, ctx: SessionContext, statement: Statement, cached: CachedPlan, folded: Folded, *, is_binary: bool
-    ) -> _Variant:
+    ) -> CompiledEntry:
         assert statement.sample is not None
         settings, charset, repetitions = ctx.settings, self._results.charset, statement.sample.repetitions
         require_native_hints(statement, cached.plan)
@@ -174,7 +196,8 @@ class FoldedStatements:
         known = KnownStatement(cached, statement.type, counter_of(statement.type), shape=shape)
         tag = StatementTag(known.facts, known.counter, folded.sample, warnings, is_folded=True)
         native = _native.Statement(plan, tag, template, header, len(warnings))
-        return _Variant(folded.key, native, Requirements.from_plan(cached, links))
+        requirements = Requirements.from_plan(cached, links)
+        return CompiledEntry(folded.key, native, len(folded.sample), requirements, self._planning.memory.shared)
 
 
 def _bind_sample(folded: Folded, mode: SqlMode, version: EngineVersion) -> Statement:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
+from weakref import WeakValueDictionary
 
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -11,50 +12,37 @@ from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.executor.planning import Planning
 
-_MAX_CACHES = 512
-
 
 class NativeCaches:
-    """Belongs to the event loop, and is a part of the plan caches' budget."""
+    """Belongs to the event loop. A cache lasts as long as a session uses it, or the budget has one of its entries."""
 
     def __init__(self, services: InstanceServices, planning: Planning, text_cache: KnownStatements) -> None:
         self._services, self._planning, self._text_cache = services, planning, text_cache
-        planning.memory.register(self)
-        self._caches: dict[Hashable, NativeStatements] = {}
-        self._overflows = 0
+        self._caches: WeakValueDictionary[Hashable, NativeStatements] = WeakValueDictionary()
+        self._catalog = services.engine.catalog
+        self._catalog_changes = 0
 
-    def rotate(self) -> None:
-        """Drop all entries when the cache budget starts a new generation. Hot ones are cheap to rebuild."""
+    def clear(self) -> None:
         for cache in self._caches.values():
             cache.clear()
 
     def get_version(self) -> Hashable:
-        """Return what :meth:`find` depends on apart from its arguments. A cache keeps its catalog's id in use."""
+        """Return what :meth:`find` depends on apart from its arguments."""
         engine = self._services.engine
+        self._catalog_changes += engine.catalog is not self._catalog
+        self._catalog = engine.catalog
         values = engine.irregular_values.version
-        return id(engine.catalog), self._services.variables.version, values, engine.is_writer, self._overflows
+        return self._catalog_changes, self._services.variables.version, values, engine.is_writer
 
     def find(self, ctx: SessionContext, results: ResultFormat, *, reads_lock: bool) -> NativeStatements:
         """Return the statements for the session as it is now, but in a transaction whose plain queries lock or not."""
         environment = self._planning.environment(ctx, reads_lock=reads_lock)
         key = (environment, ctx.user.user, ctx.user.host, ctx.roles, results)
-        cache = self._caches.get(key)
-        if cache is None or not cache.is_current:
-            cache = NativeStatements(self._services, self._planning, self._text_cache, environment, results)
-            self._replace(key, cache, ctx)
-        return cache
-
-    def _replace(self, key: Hashable, cache: NativeStatements, ctx: SessionContext) -> None:
-        """Add a cache, with the compiled statements of its predecessor that are still valid."""
-        if (older := self._caches.pop(key, None)) is not None:
+        older = self._caches.get(key)
+        if older is not None and older.is_current:
+            return older
+        cache = NativeStatements(self._services, self._planning, self._text_cache, environment, results)
+        if older is not None:
             cache.inherit(ctx, older)
-            older.clear()
-        # An outdated cache stays only for its compiled statements, until a session of its kind returns.
-        stale = {kind: other for kind, other in self._caches.items() if not other.is_current}
-        gone = [kind for kind, other in stale.items() if other.is_empty]
-        if len(self._caches) - len(gone) >= _MAX_CACHES:
-            gone = list(stale or self._caches)
-            self._overflows += 1
-        for kind in gone:
-            self._caches.pop(kind).clear()
         self._caches[key] = cache
+        return cache

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import logging
+import sys
+import weakref
 from collections.abc import Hashable, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Template
@@ -18,6 +20,8 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
+from aurora_mysql.sql.executor.caches.native_entries import CompiledEntry, PreparedAnswer, PreparedEntry
+from aurora_mysql.sql.executor.caches.object_sizes import measure
 from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.executor.command_columns import describe_columns, require_spelling
@@ -27,7 +31,6 @@ from aurora_mysql.sql.executor.folded_statements import FoldedStatements
 from aurora_mysql.sql.executor.hints import planning_with_hints
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.compiled import Link
@@ -39,10 +42,6 @@ from aurora_mysql.sql.statements.transactions.statements import (
 
 log = logging.getLogger(__name__)
 
-_PLAN_BYTES_PER_CHAR = 40
-#: The memory of a prepared statement's description, apart from its text.
-_PREPARED_BYTES = 6000
-_PLACEHOLDER_BYTES = 150
 #: Stands for a value that each command supplies.
 _GIVEN = object()
 
@@ -55,16 +54,11 @@ def _get_entry_key(key: Key) -> Key:
     return key[:-1] if isinstance(key, _SizedKey) else key
 
 
-class Preparation(NamedTuple):
-    """The core's answer to a COM_STMT_PREPARE. If it `may_fold`, folded statements may serve the executions."""
-
-    prepared: Prepared
-    response: bytes
-    may_fold: bool
-
-
 class NativeStatements:
     """The compiled statements of equivalent sessions, by their keys in the text cache."""
+
+    #: The memory of this object without its entries.
+    size_bytes = 4000
 
     def __init__(
         self,
@@ -75,104 +69,136 @@ class NativeStatements:
         results: ResultFormat,
     ) -> None:
         self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
-        self._services, self._catalog, self._version = services, services.engine.catalog, services.variables.version
+        self._services = services
+        self._version = services.variables.version
+        # Each idle cache would otherwise keep another outdated catalog in memory.
+        self._catalog = weakref.ref(services.engine.catalog)
+        self._accounts = Dependencies()
+        self._accounts.add_accounts(services.engine.catalog)
         self._values_version = services.engine.irregular_values.version
         self._is_on_writer = services.engine.is_writer
         self.cache = _native.StatementCache()
-        self.folded = FoldedStatements(planning, self.cache, results)
+        self.folded = FoldedStatements(planning, self.cache, results, self)
         #: A reason marks a statement that the core can't run.
         self.compiled: dict[Key, _native.Statement | PythonReason] = {}
         #: The entries whose plans serve literals of any size, but whose commands don't.
-        self._selectors: dict[Key, Selector] = {}
-        #: The session layer's descriptions of the statements that such sessions have prepared, by their texts.
-        self.prepared_texts: dict[str, Any] = {}
-        #: The prepared texts that the core keeps.
-        self._opened: set[str] = set()
-        #: The texts whose COM_STMT_PREPARE the core answers.
-        self.preparations: dict[str, Preparation] = {}
-        #: The requirements of each compiled statement, and its text unless it is prepared.
-        self._sources: dict[Key, tuple[Requirements, str | None]] = {}
+        self._selectors: weakref.WeakValueDictionary[Key, Selector] = weakref.WeakValueDictionary()
+        self._entries: dict[Key, CompiledEntry] = {}
+        #: The statements that such sessions have prepared, by their texts.
+        self._prepared: dict[str, PreparedEntry] = {}
 
     @property
     def is_current(self) -> bool:
         """False after any change that may concern a statement. A new cache then inherits the others."""
         engine = self._services.engine
         return (
-            engine.catalog is self._catalog
+            engine.catalog is self._catalog()
             and self._services.variables.version == self._version
             and engine.irregular_values.version == self._values_version
             and engine.is_writer == self._is_on_writer
         )
 
-    @property
-    def is_empty(self) -> bool:
-        return not (self.compiled or self.prepared_texts or self.folded.variants)
+    def find_answer(self, sql: str) -> Any:
+        """Return what :meth:`add_answer` has stored for a text, or None."""
+        if (entry := self._prepared.get(sql)) is None:
+            return None
+        entry.is_used = True
+        return entry.answer
 
-    def add_preparation(self, preparation: Preparation) -> None:
-        prepared = preparation.prepared
-        text = self.get_prepared(prepared.make_key(None))
-        if preparation.may_fold:
+    def add_answer(self, answer: PreparedAnswer) -> None:
+        if answer.prepared.sql not in self._prepared:
+            self._keep_answer(PreparedEntry(answer, self._planning.memory.shared))
+
+    def answer_in_core(self, prepared: Prepared, *, may_fold: bool) -> None:
+        """Have the core answer the COM_STMT_PREPARE of a statement whose executions it can run."""
+        entry = self._prepared.get(prepared.sql)
+        if entry is None or entry.cache is self.cache or entry.answer.prepared.source != prepared.source:
+            return
+        entry.cache = self.cache
+        entry.may_fold = may_fold
+        shared = entry.answer.prepared
+        text = self.get_prepared(shared.make_key(None))
+        if may_fold:
             text.allow_folding()
-        self.preparations[prepared.sql] = preparation
-        self.cache.add_preparation(prepared.sql, text, prepared.param_count, preparation.response, prepared)
+        self.cache.add_preparation(shared.sql, text, shared.param_count, entry.answer.build_response(0, 0), shared)
 
-    def add_prepared_text(self, sql: str, text: object) -> None:
-        self._planning.memory.add(_PREPARED_BYTES + len(sql) + _PLACEHOLDER_BYTES * sql.count("?"))
-        self.prepared_texts[sql] = text
+    def _keep_answer(self, entry: PreparedEntry) -> None:
+        entry.owner = self
+        entry.remove = self._remove_answer
+        self._prepared[entry.answer.prepared.sql] = entry
+        if entry.cache is not None:
+            self.answer_in_core(entry.answer.prepared, may_fold=entry.may_fold)
+        self._planning.memory.add(entry)
+
+    def _remove_answer(self, entry: PreparedEntry) -> None:
+        del self._prepared[entry.answer.prepared.sql]
+        if entry.cache is not None:
+            entry.cache.remove_preparation(entry.answer.prepared.sql)
 
     def clear(self) -> None:
+        for entry in (*self._entries.values(), *self._prepared.values()):
+            self._planning.memory.release(entry)
         self.cache.clear()
         self.compiled.clear()
         self.folded.clear()
-        self._opened.clear()
-        self._selectors.clear()
-        self.prepared_texts.clear()
-        self._sources.clear()
-        self.preparations.clear()
+        self._entries.clear()
+        self._prepared.clear()
         self._services.statements.flush()  # uncollected totals keep native plans alive
 
     def inherit(self, ctx: SessionContext, older: NativeStatements) -> None:
-        """Take over the statements and the answers to PREPARE that are still valid for the session."""
-        accounts = Dependencies()
-        accounts.add_accounts(older._catalog)
-        is_valid = partial(
-            Requirements.are_met,
-            engine=self._services.engine,
-            ctx=ctx,
-            has_same_accounts=accounts.matches_catalog(self._catalog),
-        )
-        self._opened |= older._opened  # the budget has counted these
-        for key, (requirements, sql) in older._sources.items():
-            if is_valid(requirements):
-                if (selector := older._selectors.get(_get_entry_key(key))) is not None:
-                    self._selectors[_get_entry_key(key)] = selector
-                self._keep(key, requirements, sql, older.compiled[key])
+        """Empty `older`, and take over its statements and answers to PREPARE that are still valid for the session."""
+        engine = self._services.engine
+        has_same_accounts = older._accounts.matches_catalog(engine.catalog)
+        is_valid = partial(Requirements.are_met, engine=engine, ctx=ctx, has_same_accounts=has_same_accounts)
         self.folded.inherit(older.folded, is_valid)
-        for sql, text in older.prepared_texts.items():
-            prepared: Prepared = text.prepared
-            if prepared.dependencies is not None and is_valid(Requirements(prepared.dependencies, prepared.needs)):
-                self.prepared_texts[sql] = text
-                if sql in older.preparations:
-                    self.add_preparation(older.preparations[sql])
+        entries = list(older._entries.values())
+        answers = list(older._prepared.values())
+        older.clear()
+        for entry in entries:
+            if isinstance(entry.statement, _native.Statement) and is_valid(entry.requirements):
+                key = _get_entry_key(entry.key)
+                if key is not entry.key and (selector := older._selectors.get(key)) is not None:
+                    self._selectors[key] = selector
+                self._keep(entry)
+        for answer in answers:
+            if answer.requirements.dependencies is not None and is_valid(answer.requirements):
+                self._keep_answer(answer)
 
-    def _keep(
-        self, key: Key, requirements: Requirements, sql: str | None, statement: _native.Statement | PythonReason
-    ) -> None:
-        self.compiled[key] = statement
-        if isinstance(statement, _native.Statement):
-            self._sources[key] = requirements, sql
-            if sql is not None:
-                self.cache.add(sql, statement)
+    def _keep(self, entry: CompiledEntry) -> None:
+        if (replaced := self._entries.get(entry.key)) is not None:
+            self._planning.memory.release(replaced)
+            self._remove(replaced)
+        entry.owner = self
+        entry.remove = self._remove
+        self._entries[entry.key] = entry
+        self.compiled[entry.key] = entry.statement
+        if isinstance(entry.statement, _native.Statement):
+            if entry.sql is not None:
+                self.cache.add(entry.sql, entry.statement)
             else:
-                self.get_prepared(key).add(statement)
+                entry.text = self.get_prepared(entry.key)
+                entry.text.add(entry.statement)
+        self._planning.memory.add(entry)
+
+    def _remove(self, entry: CompiledEntry) -> None:
+        del self._entries[entry.key]
+        del self.compiled[entry.key]
+        if isinstance(entry.statement, _native.Statement):
+            if entry.sql is not None:
+                self.cache.remove(entry.sql, entry.statement)
+            elif entry.text is not None:
+                entry.text.remove(entry.statement)
+
+    def should_compile_early(self, ctx: SessionContext) -> bool:
+        """Return True if the statement that has just run should be compiled now, because its plan may not last."""
+        planning = self._planning
+        # A stored function may have changed the session's settings.
+        return planning.memory.is_crowded and self.is_current and planning.environment(ctx) == self._environment
 
     def get_prepared(self, key: Key) -> _native.PreparedText:
         """Return the variants of the prepared statement that has this key for some kinds of values."""
         sql, (sql_mode, comment_version, _) = key[:2]
         database = self._environment[0]
-        if sql not in self._opened:
-            self._planning.memory.add(ENTRY_BYTES + 3 * len(sql))
-            self._opened.add(sql)
         context = f"{database}\0{sql_mode}\0{comment_version}\0"
         return self.cache.open_prepared(encode_text(str(sql)), encode_text(context))
 
@@ -197,14 +223,15 @@ class NativeStatements:
         warning_count = len(ctx.warnings)
         statement: _native.Statement | PythonReason
         links: list[Link] = []
+        selector = self._selectors.get(_get_entry_key(key))
         try:
             # A hint doesn't change the sql_mode in which its statement is read.
             parsed = self._planning.split(ctx, source)[0] if isinstance(source, str) else bind(source.statement, values)
             with planning_with_hints(known.hints, self._services.variables, ctx) as has_warnings:
                 require(not has_warnings, PythonReason.CLAUSE)
-                statement, selector = self._build(ctx, known, parsed, source, values, links)
-            if selector is not None and not isinstance(key, _SizedKey):
-                self._selectors[key] = selector
+                statement, wanted = self._build(ctx, known, parsed, source, values, links)
+            if wanted is not None and not isinstance(key, _SizedKey):
+                selector = self._selectors[key] = wanted
                 key = self._add_sizes(key, values if isinstance(source, str) else source.values(values))
         except NotNativeError as error:
             statement = error.reason
@@ -214,15 +241,18 @@ class NativeStatements:
             log.exception("a statement can't be compiled for the native core, and keeps running in Python")
             statement = PythonReason.ERROR_OR_WARNING
         del ctx.warnings[warning_count:]
+        text_bytes = sys.getsizeof(source if isinstance(source, str) else source.sql)
+        requirements = Requirements.from_plan(known.found, links)
+        entry = CompiledEntry(key, statement, text_bytes, requirements, self._planning.memory.shared)
+        if known.selector or selector:
+            entry.selectors = known.selector, selector
+            entry.size_bytes += ENTRY_BYTES + measure((entry.selectors, key))
         if isinstance(statement, _native.Statement):
-            length = len(source if isinstance(source, str) else source.sql)
-            self._planning.memory.add(_PLAN_BYTES_PER_CHAR * min(length, LONGEST_CHARS) + 3 * length)
-        else:
-            self._planning.memory.add(ENTRY_BYTES)
-        self._keep(
-            key, Requirements.from_plan(known.found, links), source if isinstance(source, str) else None, statement
-        )
-        return statement
+            entry.sql = source if isinstance(source, str) else None
+            if known.found is not None:
+                known.found.is_superseded = True
+        self._keep(entry)
+        return self.compiled.get(key, PythonReason.TOO_LARGE)
 
     def _build(
         self,

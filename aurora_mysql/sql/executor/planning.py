@@ -20,7 +20,8 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.context.tracked_catalog import release_snapshot, track_lookups
-from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
+from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan
+from aurora_mysql.sql.executor.caches.object_sizes import detach_and_measure, measure
 from aurora_mysql.sql.executor.caches.plan_cache import PlanCache, PlanKey
 from aurora_mysql.sql.executor.list_padding import ListPadding
 from aurora_mysql.sql.executor.long_statements import try_apply_plan
@@ -74,7 +75,8 @@ class Planning:
     def __init__(self, services: InstanceServices) -> None:
         self.services = services
         self._engine = services.engine
-        self.memory = CacheBudget(services.engine.options.plan_cache_bytes)
+        self.memory = CacheBudget(services.engine.options.plan_cache_bytes, services.statements.flush)
+        services.planning_counters.get_cache_bytes = lambda: self.memory.bytes
         self._plans = PlanCache(self.memory)
         self._padding = ListPadding()
         self._threads = PlanningThreads()
@@ -319,7 +321,8 @@ class Planning:
         cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
         if plan.cacheable:
-            cached.size_bytes = plan_ctx.plan_bytes + (0 if cached.spelling is None else cached.spelling.size_bytes)
+            cached.size_bytes = plan_ctx.plan_bytes + measure((cached.needs, cached.dependencies, cached.spelling))
+            cached.services = self.services
             if cached.dependencies.uses_temporary:
                 key = (*key, plan_ctx.ctx.connection_id)
             self._plans.put(key, plan_ctx.params, plan_ctx.pinned_params, cached, plan_ctx.sized_params)

@@ -9,7 +9,8 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan, detach_and_measure
+from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.executor.caches.object_sizes import detach_and_measure
 from aurora_mysql.sql.executor.caches.text_cache import (
     KnownStatement,
     KnownStatements,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
@@ -43,10 +42,6 @@ class Spelling:
     """
 
     parts: tuple[str | int, ...]
-
-    @property
-    def size_bytes(self) -> int:
-        return sum(map(sys.getsizeof, self.parts))
 
     def matches(self, statement: Statement) -> bool:
         texts = literal_texts(statement)

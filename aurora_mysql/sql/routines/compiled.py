@@ -47,6 +47,14 @@ class CompiledProgram:
     dependencies: Dependencies
     steps: dict[tuple[int, int], StepKind] = field(default_factory=dict)
     callees: list[CompiledProgram] = field(default_factory=list)
+    size_bytes: int = 0
+
+    def list_with_callees(self) -> list[CompiledProgram]:
+        """Return this program and all others that it keeps alive."""
+        programs = [self]
+        for program in programs:
+            programs += set(program.callees).difference(programs)
+        return programs
 
 
 class Link(NamedTuple):

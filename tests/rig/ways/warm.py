@@ -79,7 +79,7 @@ class WarmPath(CachedPath):
             execution = run()
             if PythonReason.LITERAL in execution.reasons:
                 # The core has this statement with an earlier case's literals, and compiles a statement only once.
-                self._server.call(self._server.services.run_inner._native_caches.rotate)
+                self._server.call(self._server.services.run_inner._native_caches.clear)
             elif execution.is_native or execution.reasons.isdisjoint(_TRANSIENT_REASONS):
                 break
         return execution

@@ -22,6 +22,7 @@ class PlanningCounters:
     background: _Totals = field(default_factory=_Totals)
     #: Returns the number of shapes that still have to be planned in the background.
     count_pending: Callable[[], int] = lambda: 0
+    get_cache_bytes: Callable[[], int] = lambda: 0
 
     @contextmanager
     def measure(self, *, is_background: bool) -> Iterator[None]:
@@ -42,4 +43,5 @@ class PlanningCounters:
             "Aurora_plans_background_built": self.background.plans,
             "Aurora_plans_background_cpu_time_us": self.background.cpu_time_ns // 1000,
             "Aurora_plans_pending": self.count_pending(),
+            "Aurora_plans_cache_bytes": self.get_cache_bytes(),
         }

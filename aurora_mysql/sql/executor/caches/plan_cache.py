@@ -6,13 +6,15 @@ from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 
 from aurora_mysql.sql.context.dependencies import TemporaryNames
-from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
+from aurora_mysql.sql.executor.caches.cache_budget import BudgetedCache, CacheBudget, CachedPlan
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
 
 #: The most plans that differ only in the spelling of their result columns' names.
 _MAX_SPELLINGS = 8
+#: The memory of a `CachedPlan` itself, with its sets and its key.
+_VARIANT_BYTES = 2000
 #: A statement's text without its literals, followed by the session's state that its plan depends on.
 PlanKey = tuple[Hashable, ...]
 
@@ -30,7 +32,7 @@ class PlanCache:
 
     def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
         self._variants = variants
-        self._entries: GenerationalCache[PlanKey, _Variants] = GenerationalCache(memory, _weigh)
+        self._entries: BudgetedCache[PlanKey, _Variants] = BudgetedCache(memory, lambda entry: entry.plans.values())
         self.hits = self.misses = 0
 
     def get(
@@ -55,6 +57,7 @@ class PlanCache:
                 has_spelling = cached.spelling is None or (statement is not None and cached.spelling.matches(statement))
                 if has_spelling and not is_shadowed:
                     self.hits += 1
+                    cached.note_use(self._entries.memory)
                     return cached
                 slot += 1
         self.misses += 1
@@ -62,7 +65,9 @@ class PlanCache:
 
     def _remove_outdated(self, key: PlanKey, entry: _Variants) -> None:
         entry.plans = {variant: plan for variant, plan in entry.plans.items() if plan.dependencies.is_current()}
-        if not entry.plans:
+        if entry.plans:
+            self._store(key, entry)
+        else:
             self._entries.remove(key)  # the next plan may depend on fewer literals
 
     def put(
@@ -86,8 +91,7 @@ class PlanCache:
         while slot < _MAX_SPELLINGS - 1 and entry.plans.get((variant, slot), plan).spelling != plan.spelling:
             slot += 1
         entry.plans[variant, slot] = plan
-        self._entries.put(key, entry)
+        self._store(key, entry)
 
-
-def _weigh(key: PlanKey, entry: _Variants) -> tuple[int, Collection[CachedPlan]]:
-    return ENTRY_BYTES + len(str(key[0])), entry.plans.values()
+    def _store(self, key: PlanKey, entry: _Variants) -> None:
+        self._entries.put(key, entry, len(str(key[0])) + _VARIANT_BYTES * len(entry.plans))

@@ -7,12 +7,14 @@ a text. Where a plan depends on some literals, each variant has an entry of its 
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Sequence, Sized
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from dataclasses import dataclass, field, replace
+from typing import Any
+from weakref import WeakValueDictionary
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
-from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, BudgetedCache, CacheBudget, CachedPlan
+from aurora_mysql.sql.executor.caches.object_sizes import measure
 from aurora_mysql.sql.executor.hints import Hints
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
@@ -49,6 +51,7 @@ class KnownStatement:
     has_cells: bool = field(default=False, kw_only=True)
     #: The positions of the literals of a text that are hexadecimal cells of an INSERT, whose plan takes their bytes.
     hex_cells: tuple[int, ...] = field(default=(), kw_only=True)
+    selector: Selector | None = field(default=None, kw_only=True)
 
     @property
     def facts(self) -> StatementFacts:
@@ -91,8 +94,9 @@ def _insert_nulls(literals: Sequence[Value], nulls: Sequence[int]) -> Sequence[V
     return values
 
 
-class Selector(NamedTuple):
-    """Stands in the cache for a text whose plans depend on literals."""
+@dataclass(frozen=True, slots=True, weakref_slot=True)
+class Selector:
+    """Derives the keys of a text whose plans depend on literals. It lasts as long as an entry with such a key."""
 
     pinned: list[int]
     sized: list[int]
@@ -126,41 +130,48 @@ class KnownStatements:
     """
 
     def __init__(self, memory: CacheBudget) -> None:
-        self._plans: GenerationalCache[tuple[Key, Hashable], KnownStatement | Selector] = GenerationalCache(
-            memory, _weigh
-        )
+        self._plans: BudgetedCache[tuple[Key, Hashable], KnownStatement] = BudgetedCache(memory, _list_plans)
+        self._selectors: WeakValueDictionary[tuple[Key, Hashable], Selector] = WeakValueDictionary()
         self.hits = 0
 
     def refine(self, key: Key, environment: Hashable, values: Sequence[Value]) -> Key:
         """Return the key of the entry for these literals or bound values."""
-        found = self._plans.get((key, environment))
-        return found.refine(key, values) if isinstance(found, Selector) else key
+        selector = self._selectors.get((key, environment))
+        return key if selector is None else selector.refine(key, values)
 
     def get(self, key: Key, environment: Hashable) -> KnownStatement | None:
         """Return the entry of a refined key, or of a text whose plan serves all literals."""
         known = self._plans.get((key, environment))
-        if not isinstance(known, KnownStatement):
+        if known is None:
             return None
         if known.found is not None and not known.found.dependencies.is_current():
             self._plans.remove((key, environment))
             return None
+        if known.found is not None:
+            known.found.note_use(self._plans.memory)
         self.hits += 1
         return known
 
     def learn(self, key: Key, environment: Hashable, statement: KnownStatement, values: Sequence[Value]) -> None:
         cached = statement.found
         if cached is None or not (cached.pinned_params or cached.sized_params):
-            self._plans.put((key, environment), statement)
+            self._selectors.pop((key, environment), None)
+            self._store(key, environment, statement)
             return
         pinned, sized = cached.pinned_params, cached.sized_params
-        if isinstance(older := self._plans.get((key, environment)), Selector):
+        if (older := self._selectors.get((key, environment))) is not None:
             pinned, sized = pinned.union(older.pinned), sized.union(older.sized)
         selector = Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells)
-        self._plans.put((key, environment), selector)
+        if older is not None and older == selector:
+            selector = older
+        self._selectors[key, environment] = selector
+        self._plans.remove((key, environment))
         if (refined := selector.refine(key, values)) is not key:
-            self._plans.put((refined, environment), statement)
+            self._store(refined, environment, replace(statement, selector=selector))
+
+    def _store(self, key: Key, environment: Hashable, statement: KnownStatement) -> None:
+        self._plans.put((key, environment), statement, ENTRY_BYTES + measure((key, statement.statement)))
 
 
-def _weigh(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> tuple[int, Collection[CachedPlan]]:
-    size_bytes = 2 * ENTRY_BYTES + sum([len(part) for part in key[0]])
-    return size_bytes, () if isinstance(known, Selector) or known.found is None else (known.found,)
+def _list_plans(known: KnownStatement) -> Collection[CachedPlan]:
+    return () if known.found is None else (known.found,)

@@ -18,7 +18,7 @@ from aurora_mysql.sql.context.fallback_reasons import NotNativeError
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.autocommit import run_plan
-from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, BudgetedCache
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.executor.programs.steps import StepCompiler
@@ -66,16 +66,14 @@ class ProgramCache:
 
     def __init__(self, services: InstanceServices, planning: Planning) -> None:
         self._services, self._planning = services, planning
-        planning.memory.register(self)
         #: A program stays while a compiled statement invokes it, so that new steps reach that statement.
         self._programs: WeakValueDictionary[Hashable, CompiledProgram] = WeakValueDictionary()
-        self._recent: set[CompiledProgram] = set()
+        self._recent: BudgetedCache[Hashable, CompiledProgram] = BudgetedCache(
+            planning.memory, CompiledProgram.list_with_callees
+        )
         self._is_audited = bool(services.variables.global_value("server_audit_logging"))
         services.variables.watch(self._follow_audit)
         self._formats: dict[Hashable, ResultFormat] = {}
-
-    def rotate(self) -> None:
-        self._recent = set()
 
     def _follow_audit(self) -> None:
         """Discard all programs when the audit log is turned on or off, because that decides which steps they have."""
@@ -98,12 +96,12 @@ class ProgramCache:
         )  # fmt: skip
         compiled = self._programs.get(key)
         if compiled is None or not compiled.dependencies.is_current():
-            self._recent.discard(compiled)
-            self._planning.memory.add(2 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions))
             compiled = self._programs[key] = CompiledProgram(
                 program, _build_routine(ctx, program, rows), uses_tables, engine.is_writer, self._make_dependencies(ctx)
             )
-        self._recent.add(compiled)
+            compiled.size_bytes = 4 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions)
+        if self._recent.get(key) is not compiled:
+            self._recent.put(key, compiled, ENTRY_BYTES)
         return compiled
 
     def _make_dependencies(self, ctx: SessionContext) -> Dependencies:
@@ -147,7 +145,8 @@ class ProgramCache:
         if not ctx.kill_query and self._services.engine.catalog is catalog:
             compiled.native.add_step(*key, step)
             compiled.steps[key] = compiler.kind if step is not None or compiler.kind == "result" else "python"
-            self._planning.memory.add(ENTRY_BYTES + compiler.size_bytes)
+            compiled.size_bytes += ENTRY_BYTES + compiler.size_bytes
+            self._planning.memory.update(compiled)
 
     async def try_run_alone(self, ctx: SessionContext, run: Callable[[Transaction], bool], *, writes: bool) -> bool:
         await run_plan(self._services, ctx, plan := _StepPlan(run, writes), ())

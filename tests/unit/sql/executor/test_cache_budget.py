@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import cast
 
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.statement_record import StatementShape
@@ -20,10 +20,8 @@ def plan(size_bytes: int = 10_000) -> CachedPlan:
 
 def cached_bytes(plans: PlanCache, known: KnownStatements) -> int:
     """Return the total size of the plans in both caches."""
-    halves: list[dict[Any, Any]] = [plans._entries._new, plans._entries._old]
-    found = {id(one): one for half in halves for shape in half.values() for one in shape.plans.values()}
-    for half in (known._plans._new, known._plans._old):
-        found |= {id(one.found): one.found for one in half.values() if one.found is not None}
+    items = [*plans._entries.items.values(), *known._plans.items.values()]
+    found = {id(one): one for item in items for one in item.list_parts()}
     return sum(one.size_bytes for one in found.values())
 
 
@@ -41,7 +39,7 @@ def test_unique_statements_stay_within_budget_and_keep_hot_plans() -> None:
         found = known.get(("warm",), 1)
         assert found is not None and found.found is warm
         assert cached_bytes(plans, known) <= LIMIT_BYTES
-    assert cached_bytes(plans, known) > LIMIT_BYTES / 3
+    assert cached_bytes(plans, known) > LIMIT_BYTES * 0.6
     assert plans.get(("SELECT 1",), ()) is None
 
 
@@ -52,6 +50,28 @@ def test_each_plan_variant_counts_toward_budget() -> None:
         for value in range(64):
             plans.put((f"SELECT {shape}, ?",), [value], {0}, plan())
             assert cached_bytes(plans, known) <= LIMIT_BYTES
+
+
+def test_a_plan_is_charged_once_and_only_while_it_is_cached() -> None:
+    memory = CacheBudget(LIMIT_BYTES)
+    plans, known = PlanCache(memory), KnownStatements(memory)
+    for _ in range(5):
+        newest = plan(50_000)
+        plans.put(("a",), (), set(), newest)
+        known.learn(("a",), 1, KnownStatement(newest, "SELECT", "Com_select", shape=SHAPE), ())
+        assert 50_000 < memory.bytes < 56_000
+    newest.dependencies.expire()
+    assert plans.get(("a",), ()) is None and known.get(("a",), 1) is None
+    assert memory.bytes == 0
+
+
+def test_plans_in_use_can_fill_the_budget() -> None:
+    memory = CacheBudget(LIMIT_BYTES)
+    plans = PlanCache(memory)
+    for number in [*range(80)] * 3:
+        if plans.get((number,), ()) is None:
+            plans.put((number,), (), set(), plan())
+    assert plans.misses == 80 and memory.bytes > 0.95 * LIMIT_BYTES
 
 
 def test_oversized_plan_is_not_cached() -> None:

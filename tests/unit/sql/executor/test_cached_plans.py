@@ -101,7 +101,8 @@ def test_cached_plans_hold_no_statement_state(tmp_path: Path, literal: str) -> N
                 assert isinstance(answer, list) or answer[0] < 1000, (sql, answer)
         planning = world.executor.planning
         kept: dict[str, int] = {}
-        for key, shape in planning._plans._entries._new.items():
+        for key, item in planning._plans._entries.items.items():
+            shape = item.value
             # A pinned literal is part of the plan.
             wanted = (
                 is_statement_state
@@ -126,7 +127,7 @@ def test_sessions_and_plans_are_freed_without_cycle_collection(tmp_path: Path) -
             for number in range(2):
                 await world.run(ctx, sql.replace("{}", f"x{number}"))
         planning = world.executor.planning
-        shapes = planning._plans._entries._new.values()
+        shapes = [item.value for item in planning._plans._entries.items.values()]
         plans = [(type(one.plan), weakref.ref(one.plan)) for shape in shapes for one in shape.plans.values()]
         assert len(plans) > 20
         ended = weakref.ref(ctx)

@@ -16,9 +16,7 @@ from aurora_mysql.sql.executor.caches.text_cache import KnownStatements
 def test_caches_of_older_catalog_version_are_dropped() -> None:
     engine = SimpleNamespace(catalog=Catalog(version=1), irregular_values=IrregularValues(None), is_writer=True)
     services: Any = SimpleNamespace(engine=engine, variables=SimpleNamespace(version=1), statements=StatementRecorder())
-    planning: Any = SimpleNamespace(
-        environment=lambda ctx, reads_lock: (ctx.database, engine.catalog.version), memory=CacheBudget(1 << 20)
-    )
+    planning: Any = SimpleNamespace(environment=lambda ctx, reads_lock: (ctx.database,), memory=CacheBudget(1 << 20))
 
     def session(database: str) -> Any:
         return SimpleNamespace(database=database, user=SimpleNamespace(user="u", host="%"), roles=())
@@ -30,7 +28,7 @@ def test_caches_of_older_catalog_version_are_dropped() -> None:
         caches.find(session("a"), results, reads_lock=False) is first
         and caches.find(session("b"), results, reads_lock=False) is not first
     )
-    assert len(caches._caches) == 2
+    assert list(caches._caches.values()) == [first]
     engine.catalog = Catalog(version=2)
     second = caches.find(session("a"), results, reads_lock=False)
     assert second is not first and list(caches._caches.values()) == [second]

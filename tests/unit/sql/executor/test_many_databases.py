@@ -1,0 +1,109 @@
+"""Test that compiled statements outlive their plans, and that the budget evicts them one by one."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from pymysql.constants import CLIENT, COMMAND, FIELD_TYPE
+
+from aurora_mysql.sql.executor import planning
+from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
+from tests.support.applications.protocol import Channel, Endpoint, Response, log_in
+from tests.support.local_server import LocalServer, query, run_local_server
+
+LIMIT_BYTES = 1536 << 10
+COLUMNS = ", ".join(f"c{number} INT DEFAULT 0" for number in range(25))
+SHAPES = (
+    "SELECT * FROM t WHERE id = ?",
+    "SELECT ROUND(a.c1, 2) AS r FROM t a JOIN t b ON b.c2 = a.c2 JOIN t c ON c.id = b.id WHERE a.id = ?",
+    "SELECT * FROM t WHERE id = ? FOR UPDATE",
+    "UPDATE t SET c1 = c1 + 1 WHERE id = ?",
+)
+
+
+@pytest.fixture
+def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalServer]:
+    monkeypatch.setattr(planning, "CacheBudget", lambda _, collect: CacheBudget(LIMIT_BYTES, collect))
+    with run_local_server(tmp_path) as running:
+        yield running
+
+
+def connect(server: LocalServer) -> closing[Channel]:
+    login = struct.pack("<IIB23x", CLIENT.PROTOCOL_41 | CLIENT.SECURE_CONNECTION | CLIENT.PLUGIN_AUTH, 0, 255)
+    return closing(log_in(Endpoint(server.port, "admin"), login + bytes(3)))
+
+
+def send(channel: Channel, command: int, argument: bytes) -> Response:
+    channel.send(bytes([command]) + argument)
+    response = channel.read_response(command)
+    assert not response.error, response.message
+    return response
+
+
+def count_rows(channel: Channel, sql: str, value: int, *, is_prepared: bool) -> int:
+    if not is_prepared:
+        return send(channel, COMMAND.COM_QUERY, sql.replace("?", str(value)).encode()).row_count
+    statement_id = send(channel, COMMAND.COM_STMT_PREPARE, sql.encode()).statement_id
+    execution = struct.pack("<IBIBBHq", statement_id, 0, 1, 0, 1, FIELD_TYPE.LONGLONG, value)
+    response = send(channel, COMMAND.COM_STMT_EXECUTE, execution)
+    send(channel, COMMAND.COM_STMT_CLOSE, execution[:4])
+    return response.row_count
+
+
+def create_databases(server: LocalServer, count: int) -> None:
+    with server.connect() as admin:
+        for number in range(count):
+            query(admin, f"CREATE DATABASE d{number}")
+            query(admin, f"CREATE TABLE d{number}.t (id INT PRIMARY KEY, {COLUMNS})")
+            query(admin, f"INSERT INTO d{number}.t (id) VALUES ({number})")
+
+
+def count_plans(server: LocalServer) -> int:
+    return server.services.run_inner.planning._plans.misses
+
+
+@pytest.mark.parametrize("is_prepared", [False, True])
+def test_databases_whose_plans_exceed_the_budget_stop_planning(server: LocalServer, is_prepared: bool) -> None:
+    create_databases(server, 10)
+
+    def run_round() -> int:
+        before = count_plans(server)
+        for number in range(10):
+            with connect(server) as channel:
+                send(channel, COMMAND.COM_INIT_DB, b"d%d" % number)
+                assert [count_rows(channel, sql, number, is_prepared=is_prepared) for sql in SHAPES] == [1] * 4
+        return count_plans(server) - before
+
+    assert run_round() >= 40
+    run_round()
+    assert run_round() == 0
+    with server.connect() as admin:
+        query(admin, "CREATE TABLE unrelated (id INT PRIMARY KEY)")
+    assert run_round() == 0
+
+
+@pytest.mark.parametrize("is_prepared", [False, True])
+def test_new_statements_evict_only_the_unused_ones(server: LocalServer, is_prepared: bool) -> None:
+    create_databases(server, 1)
+    memory = server.services.run_inner.planning.memory
+    with connect(server) as channel:
+        send(channel, COMMAND.COM_INIT_DB, b"d0")
+
+        def is_planned(number: int) -> bool:
+            before = count_plans(server)
+            assert count_rows(channel, f"SELECT * FROM t a{number} WHERE id = ?", 0, is_prepared=is_prepared) == 1
+            return count_plans(server) > before
+
+        assert is_planned(0)
+        for number in range(1, 140 if is_prepared else 280):
+            assert is_planned(number)
+            assert not is_planned(0)
+            assert server.call(lambda: memory.bytes) <= LIMIT_BYTES
+        assert is_planned(20)
+        server.call(memory.clear)
+        assert memory.bytes == 0
+        assert is_planned(0)
