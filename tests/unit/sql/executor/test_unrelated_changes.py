@@ -121,3 +121,11 @@ def test_first_view_routine_and_trigger_cause_no_work(tmp_path: Path) -> None:
         with count_work() as counts:
             run_rounds(client, statements)
         assert "plans" not in counts
+
+
+def test_audit_log_replaces_the_compiled_programs(client: PreparingClient) -> None:
+    for value in ("ON", "OFF"):
+        client.run_script(f"SET GLOBAL server_audit_logging = {value}")
+        with count_work() as counts:
+            run_rounds(client, ["CALL outer_p(?)"])
+        assert {"statements", "steps"} <= counts.keys()
