@@ -17,6 +17,8 @@ _SETTLED_S = 1.0
 #: A start or a promotion grants this much time for planning. It then grows back with this share of the elapsed time.
 _MAX_BUDGET_S = 60.0
 _BUDGET_SHARE = 0.02
+#: With less, sorting a long list would take most of the budget.
+_MIN_BUDGET_S = 0.5
 #: The event loop's timers are too coarse for a shorter pause.
 _MIN_PAUSE_S = 0.002
 
@@ -45,7 +47,12 @@ class WarmUpScheduler:
 
     async def plan_due(self) -> None:
         """Plan the shapes that are due, until the budget is used or the instance's role changes."""
+        self._observe()
+        if self._budget_s < _MIN_BUDGET_S:
+            return
+        began_s = self._read_cpu_time_s()
         due = sorted(filter(self._is_due, self._list_pending()), key=lambda shape: -shape.rank)
+        self._budget_s -= self._read_cpu_time_s() - began_s
         generation = self._shapes.generation
         was_writer = self._is_writer
         pause_s = 0.0
@@ -68,7 +75,7 @@ class WarmUpScheduler:
         generation = self._shapes.generation
         questions = self._services.status["Questions"]
         began_s = self._read_cpu_time_s()
-        if not await self._planner.try_plan(shape.sample):
+        if self._executor.planning.memory.has_room and not await self._planner.try_plan(shape.sample):
             self._shapes.remove(shape)
         shape.generation = generation
         spent_s = self._read_cpu_time_s() - began_s

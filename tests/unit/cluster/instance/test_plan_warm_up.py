@@ -14,6 +14,7 @@ from aurora_mysql.cluster.instance.plan_warm_up.codec import decode_shapes, enco
 from aurora_mysql.cluster.instance.plan_warm_up.scheduler import QUIET_S, WarmUpScheduler
 from aurora_mysql.session.mysql.shape_planner import ShapePlanner
 from aurora_mysql.sql.context.shape_list import RECURRING_AFTER_S
+from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import count_native
 
@@ -129,6 +130,33 @@ def test_a_reader_refuses_the_writes_that_it_has_compiled(old, new, sql):
     assert new.count("background_built") == 1
     with pytest.raises(pymysql.MySQLError, match="1836"):
         new.repeat(sql)
+
+
+def test_a_full_plan_cache_gets_no_background_plans(old, new, monkeypatch):
+    old.repeat("SELECT v FROM t WHERE id = 1")
+    monkeypatch.setattr(CacheBudget, "has_room", False)
+    new.learn(old)
+    new.plan()
+    assert (new.count("background_built"), new.count("pending"), len(new.shapes)) == (0, 0, 1)
+
+
+def test_a_write_with_a_trigger_reaches_the_core_after_a_promotion(old, new):
+    sql = "UPDATE t SET b = NULL WHERE id = 1"
+    for node in (old, new):
+        query(node.admin, "CREATE TRIGGER g BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = CONCAT(OLD.v, '+')")
+    old.repeat(sql)
+    engine = new.server.services.engine
+    new.server.call(engine.become_reader)
+    new.learn(old)
+    new.plan()
+    new.server.volume.log = new.server.call(lambda: engine.become_writer(new.server.volume))
+    new.plan()
+    with new.server.connect() as connection:
+        for _ in range(4):
+            before = count_native(new.server)
+            query(connection, sql)
+        assert count_native(new.server) == before + 1
+    assert query(new.admin, "SELECT v FROM t WHERE id = 1") == [("a++++",)]
 
 
 def test_planning_runs_and_records_nothing(old, new):
