@@ -38,11 +38,11 @@ def describe_columns(
     measured = {at for sizer in sizers for at in sizer.param_indexes} - bound - read
     strings = {at for at in measured if isinstance(values[at], str)}
     return name_columns(columns, headings, values, texts), template._replace(
-        pinned=sorted(read.union(in_fixed_names, strings, *(name.literals for name in names), template.pinned)),
+        pinned=sorted(read.union(in_fixed_names, template.pinned)),
         sized=sorted((measured - strings).union(template.sized)),
         same_length=sorted(strings),
         names=names,
-        names_columns=bool(in_fixed_names or names),
+        names_columns=bool(in_fixed_names),
     )
 
 

@@ -12,6 +12,7 @@ use super::literals::{decode_sql, encode_sql};
 use super::plan::Plan;
 use super::postgresql::PostgresqlCommand;
 use crate::postgresql::literals::make_key;
+use crate::session::column_names::ColumnName;
 use crate::session::postgresql::Interface;
 use crate::session::statement::{self, Action, Preparation, add_variant, remove_variant};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
@@ -30,6 +31,8 @@ struct TemplateFields<'py> {
     numeric: Vec<usize>,
     has_cells: bool,
     hex_cells: Vec<usize>,
+    same_length: Vec<usize>,
+    names: Vec<(usize, Vec<String>, Vec<usize>, bool)>,
     names_columns: bool,
     max_folded_byte: Option<u8>,
 }
@@ -73,6 +76,8 @@ impl Statement {
             hex_cells,
             names_columns,
             max_folded_byte,
+            same_length,
+            names,
         } = template;
         if given.iter().chain(&pinned).chain(&sized).any(|&position| position >= params.len()) {
             return Err(PyValueError::new_err("no such parameter"));
@@ -90,6 +95,11 @@ impl Statement {
             hex_cells,
             names_columns,
             max_folded_byte,
+            same_length,
+            names: names
+                .into_iter()
+                .map(|(column, texts, literals, uses_value)| ColumnName { column, texts, literals, uses_value })
+                .collect(),
         };
         let (action, tag, totals) = (parse_action(action)?, Arc::new(tag), Default::default());
         Ok(Self(Arc::new(statement::Statement {

@@ -2,6 +2,7 @@
 //!
 //! A thread locks at most one session at a time, and takes every other lock after that one.
 
+pub mod column_names;
 pub mod commits;
 mod completion;
 pub mod connection;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bumpalo::Bump;
 
+use super::column_names::rename;
 use super::folded::LONG_TEXT_BYTES;
 use super::prepared::PreparedStatements;
 use super::state::{NextTransaction, SessionState};
@@ -248,7 +249,7 @@ impl Runner {
         self.admit_routed(&statement)?;
         let values = statement.template.fill(given, &arena);
         let outcome = match &statement.action {
-            Action::Run(plan) => self.execute(core, &statement, plan, &values, out, waker)?,
+            Action::Run(plan) => self.execute(core, &statement, plan, (&command[1..], &values), out, waker)?,
             &Action::SetAutocommit(value) => {
                 return self.set_autocommit(core, &statement, value, &values, command, out);
             }
@@ -348,9 +349,7 @@ impl Runner {
         if self.settings.status & STATUS_NO_BACKSLASH_ESCAPES != 0 && command.contains(&b'\\') {
             return None;
         }
-        let serves = |one: &&Arc<Statement>| {
-            !(query.has_unusual_spelling && one.template.names_columns) && one.template.accepts(&given)
-        };
+        let serves = |one: &&Arc<Statement>| one.template.accepts(&given);
         let find = || self.settings.cache.by_key.read().unwrap().get(&query.key)?.iter().find(serves).cloned();
         Some((resumed.or_else(find)?, given))
     }
@@ -377,7 +376,7 @@ impl Runner {
         core: &Core,
         statement: &Arc<Statement>,
         plan: &Command,
-        values: &[Value],
+        (sql, values): (&[u8], &[Value]),
         out: &mut Vec<u8>,
         waker: Waker,
     ) -> Attempt<Outcome> {
@@ -400,7 +399,9 @@ impl Runner {
         let mut context = Context::new(&core.shared, handle, flags, may_wait.then_some(waker));
         let status = status | describe_status(context.options);
         (context.flags.status, context.flags.deprecates_eof) = (status, deprecates_eof);
+        let start = out.len();
         let sequence = statement.append_header(out, status, deprecates_eof);
+        rename(out, start, &statement.template.names, sql, values).ok_or(Declined::ChangedLiteral)?;
         let execute = || plan.execute(&context, values, out, sequence);
         let (result, wait) = run_or_wait(core, &context, statement, page_waker, execute);
         self.wait = wait;

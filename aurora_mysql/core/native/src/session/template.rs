@@ -2,6 +2,7 @@
 
 use bumpalo::Bump;
 
+use super::column_names::ColumnName;
 use crate::collation::has_only_bytes_up_to;
 use crate::folding::Folded;
 use crate::values::decimal::split_decimal;
@@ -16,7 +17,7 @@ pub struct Template {
     pub count: usize,
     /// The ascending positions of the parameters that a command supplies.
     pub given: Vec<usize>,
-    /// The positions of the parameters that must equal the sample's, because the plan or a column name has them.
+    /// The positions of the parameters that must equal the sample's, because the plan or a column depends on them.
     pub pinned: Vec<usize>,
     /// The positions of the parameters that must have the size of the sample's.
     pub sized: Vec<usize>,
@@ -27,7 +28,11 @@ pub struct Template {
     pub has_cells: bool,
     /// The positions of the literals of a text that are hexadecimal cells of an INSERT.
     pub hex_cells: Vec<usize>,
-    /// The name or the length of a column depends on how a literal is written.
+    /// The positions of the strings that must have the sample's number of characters, which a column's length shows.
+    pub same_length: Vec<usize>,
+    /// The columns that each command names after its own literals.
+    pub names: Vec<ColumnName>,
+    /// The name of a folded statement's column has a pinned literal, and so depends on how that is written.
     pub names_columns: bool,
     /// Set for the plan of a folded statement. A text with a larger byte is outside the session's character set.
     pub max_folded_byte: Option<u8>,
@@ -36,13 +41,16 @@ pub struct Template {
 impl Template {
     /// Returns true if the plan serves the literals of a command.
     pub fn accepts(&self, given: &[Value]) -> bool {
-        if given.len() != self.given.len() || (self.pinned.is_empty() && self.sized.is_empty()) {
+        if given.len() != self.given.len()
+            || (self.pinned.is_empty() && self.sized.is_empty() && self.same_length.is_empty())
+        {
             return given.len() == self.given.len();
         }
         let samples: Vec<_> = Values(&self.sample).collect();
         self.given.iter().zip(given).all(|(at, &value)| {
             (!self.pinned.contains(at) || samples[*at].is_identical(&value))
                 && (!self.sized.contains(at) || measure(samples[*at]) == measure(value))
+                && (!self.same_length.contains(at) || count_chars(samples[*at]) == count_chars(value))
         })
     }
 
@@ -58,6 +66,7 @@ impl Template {
                 let (is_pinned, is_sized) = rules[at];
                 (!is_pinned || samples[at].is_identical(&value))
                     && (!is_sized || measure(samples[at]) == measure(value))
+                    && (!self.same_length.contains(&at) || count_chars(samples[at]) == count_chars(value))
                     && !matches!(value, Value::Text(text) if !has_only_bytes_up_to(text, max_byte))
             })
     }
@@ -99,6 +108,11 @@ impl Template {
         }
         self.accepts(&literals).then_some(literals)
     }
+}
+
+fn count_chars(value: Value) -> Option<usize> {
+    let Value::Text(text) = value else { return None };
+    Some(str::from_utf8(text).ok()?.chars().count())
 }
 
 fn to_number(value: Value) -> Value {

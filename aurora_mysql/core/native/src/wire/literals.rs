@@ -15,6 +15,7 @@ use crate::values::{Value, is_utf8};
 
 const MAX_INTEGER_DIGITS: usize = 18;
 const MAX_FRACTION_DIGITS: usize = 30;
+const WORDS_BEFORE_HEX: [&str; 6] = ["WHEN", "THEN", "BETWEEN", "AND", "OR", "WHERE"];
 /// Starts a literal's kind in a key. It never occurs in UTF-8.
 pub const KIND_MARK: u8 = 0xff;
 
@@ -163,9 +164,9 @@ impl<'a> Query<'a> {
     /// Adds the digits of a hexadecimal literal in a position from which `sql/parse/rewrites/lifted_values.py` takes it.
     fn try_add_hex(&mut self, digits: impl Into<Cow<'a, [u8]>>) -> bool {
         let before = self.strip_introducer();
-        let is_branch = |word: &[u8; 5]| [b" WHEN", b" THEN"].iter().any(|one| word.eq_ignore_ascii_case(*one));
-        let is_lifted =
-            before.last().is_some_and(|byte| b"=<>(,".contains(byte)) || before.last_chunk().is_some_and(is_branch);
+        let word = before.rsplit(|byte| !continues_name(byte)).next().unwrap_or_default();
+        let is_lifted = before.last().is_some_and(|byte| b"=<>(,".contains(byte))
+            || WORDS_BEFORE_HEX.iter().any(|one| word.eq_ignore_ascii_case(one.as_bytes()));
         if is_lifted {
             self.has_unusual_spelling = true;
             self.add(b'x', Literal::Text(digits.into()));
@@ -229,6 +230,17 @@ impl<'a> Query<'a> {
         self.has_unusual_spelling = true;
         Some(length)
     }
+}
+
+/// Returns the first `count` literals of a text as they are written.
+pub fn list_spellings(mut sql: &[u8], count: usize) -> Option<Vec<&[u8]>> {
+    let mut query = Query::default();
+    let mut spellings = Vec::with_capacity(count);
+    while spellings.len() < count {
+        let token = sql.split_off(..query.read_token(sql)?)?;
+        spellings.extend(query.literals.pop().map(|_| token));
+    }
+    Some(spellings)
 }
 
 /// Returns the position and the name of a numbered savepoint. ORMs never repeat one, so it counts as a literal.
