@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections.abc import Sequence
 from functools import cached_property
@@ -18,6 +19,7 @@ from aurora_mysql.sql.result import Value
 
 _NAMED = (exp.Column, exp.Literal, exp.Null)
 _WITHOUT_QUERIES = frozenset((*_NAMED, exp.Identifier, exp.TableAlias))
+_HEX_START = re.compile("0x|[xX]'")
 _PARENS_AND_SPACE = "() \t\r\n"
 
 
@@ -31,6 +33,8 @@ class ColumnNames:
         #: Each SELECT and its number of items, recorded before the binder can change the tree.
         self._selects = [(id(select), len(select.expressions)) for select in selects]
         self._spelled_end = 0
+        #: The literals of the marked items must be written in the same way too.
+        self.has_fixed_literals = False
 
     @cached_property
     def _tokens(self) -> list[Token]:
@@ -54,12 +58,10 @@ class ColumnNames:
         """The literal and parameter tokens in the order of the statement's values, or None if they don't match."""
         if any(isinstance(value, tuple) for value in self._params):
             return None
-        tokens = [t for t in self._tokens if t.kind in ("string", "number", "param")]
-        if len(tokens) != len(self._params) or any(
-            t.kind != "param" and t.value != value for t, value in zip(tokens, self._params, strict=True)
-        ):
-            return None
-        return tokens
+        tokens = [t for t in self._tokens if t.kind in ("string", "number", "param", "hex")]
+        if len(tokens) != len(self._params):
+            tokens = [t for t in tokens if t.kind != "hex"]  # Only in some positions do these become values.
+        return tokens if len(tokens) == len(self._params) and all(map(_has_value, tokens, self._params)) else None
 
     def name_of(self, select: exp.Expression, position: int, node: exp.Expression) -> str:
         return self._full_name(select, position, node)[:MAX_COLUMN_NAME_LENGTH]
@@ -105,7 +107,10 @@ class ColumnNames:
         """Return the text that another statement must have to share the marked items' names, or None if any may."""
         if not self._spelled_end:
             return None
-        return Spelling(self._split_at_literals(self._tokens[0].start if self._tokens else 0, self._spelled_end))
+        start = self._tokens[0].start if self._tokens else 0
+        if self.has_fixed_literals:
+            return Spelling((self._sql[start : self._spelled_end],))
+        return Spelling(self._split_at_literals(start, self._spelled_end))
 
     def _split_at_literals(self, start: int, end: int) -> tuple[str | int, ...]:
         """Return the text between two offsets, with indexes in place of the literals if those are known."""
@@ -114,9 +119,7 @@ class ColumnNames:
         first, last = (bisect_left(literals, at, key=attrgetter("start")) for at in (start, end))
         for index in range(first, last):
             token = literals[index]
-            # A character set introducer may precede a string.
-            literal_start = token.start + (token.text.index(token.text[-1]) if token.kind == "string" else 0)
-            parts += [self._sql[start:literal_start], index]
+            parts += [self._sql[start : token.start + _measure_introducer(token)], index]
             start = token.end
         return (*parts, self._sql[start:end])
 
@@ -127,6 +130,20 @@ class ColumnNames:
             return span
         text = self._sql[start:end]
         return end - len(text.lstrip(_PARENS_AND_SPACE)), start + len(text.rstrip(_PARENS_AND_SPACE))
+
+
+def _measure_introducer(token: Token) -> int:
+    """Return the length of the character set introducer with which a literal's token may start."""
+    if token.kind == "hex" and (found := _HEX_START.search(token.text)):
+        return found.start()
+    return token.text.index(token.text[-1]) if token.kind == "string" else 0
+
+
+def _has_value(token: Token, value: Value) -> bool:
+    if token.kind == "hex":
+        return token.text[_measure_introducer(token) + 2 :].rstrip("'") == value
+    written = token.value.decode(errors="replace") if isinstance(token.value, bytes) else token.value
+    return token.kind == "param" or bool(written == value)
 
 
 def named_part(item: exp.Expression) -> exp.Expression:

@@ -12,6 +12,7 @@ from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.parse.trees import list_nodes
 
 
 def normalize_names(node: exp.Expression, scope: Scope) -> exp.Expression | RelationColumn:
@@ -54,9 +55,15 @@ def find_grouped(context: BindContext, node: exp.Expression, scope: Scope) -> Bo
         normalized = normalize_names(node, scope)
         for item, key in candidates:
             if item == normalized:
-                context.pin_literals(node)
+                if isinstance(item, exp.Expression) and _list_params(item) != _list_params(node):
+                    context.pin_literals(item)
+                    context.pin_literals(node)
                 return key
     return None
+
+
+def _list_params(node: exp.Expression) -> set[int | None]:
+    return {part.meta.get("param") for part in list_nodes(node)}
 
 
 def check_grouping(e: BoundExpr, owner: Scope, node: exp.Column | None = None) -> BoundExpr:

@@ -82,6 +82,8 @@ class ItemTrimmer:
                 item.chars = len(data.decode(t.byte_codec or ("ascii" if t.charset == "ascii" else "utf8")))
         elif isinstance(e, FunctionCall) and name == "extract":
             item.unit = e.keywords[0]
+        elif isinstance(e, FunctionCall) and e.replaces_literal:
+            return item, False
         return item, is_nullable(item, nullables, function is None or function.nullable)
 
 

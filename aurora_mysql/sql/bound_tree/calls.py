@@ -18,3 +18,5 @@ class FunctionCall(BoundExpr):
     is_volatile: bool = False
     #: A function of strings works on their bytes, because the arguments combine as a binary string.
     is_bytewise: bool = False
+    #: The call stands for a hexadecimal literal, so it is never NULL.
+    replaces_literal: bool = False

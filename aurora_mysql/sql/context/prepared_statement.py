@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
-from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.parse.rewrites.lifted_values import lift_values
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import ResultColumn, Value
 
 
@@ -40,6 +41,8 @@ class Prepared:
     is_sample: bool = False
     #: The major engine version in which the text's version comments were read, or '' if it has none.
     comment_version: str = ""
+    #: The kinds and values of the statement's literals, with the hexadecimal ones that its plan takes as parameters.
+    _literals: list[tuple[str, Value]] | None = field(default=None, init=False, compare=False)
     #: What the plan that has validated the statement depends on, if it has one, and the privileges that it requires.
     dependencies: Dependencies | None = None
     needs: tuple[ContextPrivileges, ...] = ()
@@ -54,8 +57,11 @@ class Prepared:
 
     def values(self, params: Sequence[Value]) -> Sequence[Value]:
         """Return all literals of the statement in order, with `params` in place of the ``?`` placeholders."""
-        literals = self.statement.literals
-        if len(literals) == len(params):
+        statement = self.statement
+        if self._literals is None:
+            lifts = statement.type in PARAMETERIZED_STATEMENTS and statement.type not in ("INSERT", "REPLACE")
+            self._literals = list((lift_values(statement) if lifts else statement).literals.values())
+        if len(self._literals) == len(params):
             return params
         arguments = iter(params)
-        return [next(arguments) if kind == "p" else value for kind, value in literals.values()]
+        return [next(arguments) if kind == "p" else value for kind, value in self._literals]

@@ -38,6 +38,7 @@ from aurora_mysql.sql.statements.dml.update import UpdatePlan
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import CompiledExpression, try_compile_expression
 from aurora_mysql.sql.statements.row_writer.description import describe_table
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.select.locked_page import LockedPageQuery
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 
 _LITERAL_KINDS: dict[type, Kind | None] = {
@@ -174,9 +175,12 @@ def _describe_action(
     if isinstance(plan, InsertPlan):
         require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
         return "Insert", None, [plan.target]
-    if not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery) or plan.program is None:
+    if (
+        not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery | LockedPageQuery)
+        or plan.program is None
+    ):
         raise NotNativeError(PythonReason.CLAUSE)
-    if isinstance(plan, RowQuery | LockingQuery):
+    if isinstance(plan, RowQuery | LockingQuery | LockedPageQuery):
         if not is_sent:
             return "Fetch", plan.program, ()
         output = describe_output(plan.columns or [], plan.program.text_results, is_binary=is_binary)

@@ -22,7 +22,7 @@ _COMPARISONS = frozenset(("=", "<>", "!=", "<", "<=", ">", ">=", "<=>"))
 #: Longer strings are never numbers, and are not worth a copy for the mark.
 _MAX_MARKED_CHARS = 256
 #: Longer bytes don't go through the text cache, which would convert them on the event loop.
-_MAX_CACHED_BYTES = 4096
+_MAX_CACHED_BYTES = 32_768
 #: The type of a parameter that is a whole item of CREATE TABLE ... SELECT.
 _COLUMN_TYPES: dict[type, ColumnType] = {
     int: ColumnType("bigint"),

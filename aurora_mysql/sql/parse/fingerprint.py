@@ -155,22 +155,24 @@ def parameterize(statement: Statement) -> Fingerprint:
     return _extract_literals(statement)
 
 
-def _collapses_lists(statement: Statement) -> bool:
-    return statement.sample is None and list_rewrite.may_have_lists(statement)
+def _rewrite_values(statement: Statement) -> tuple[list[str], list_rewrite.Literals]:
+    """Return the tokens and the literals with long lists collapsed or, if there are none, with values lifted."""
+    if statement.sample is None and list_rewrite.may_have_lists(statement):
+        tokens, literals = list_rewrite.collapse_lists(statement, _find_row_clauses(statement))
+        if len(tokens) != len(statement.tokens) or any(kind[0] == "*" for kind, _ in literals.values()):
+            return tokens, literals
+    lifted = lift_values(statement)
+    return list(lifted.tokens), lifted.literals
 
 
 def list_param_tokens(statement: Statement) -> list[int]:
     """Return the index of the token behind each parameter of a query's fingerprint, unless that has list parameters."""
-    lifted = () if _collapses_lists(statement) else find_lifted_values(statement)
+    lifted = find_lifted_values(statement)
     return sorted([*statement.literals, *(last for _, last, _ in lifted)])
 
 
 def _extract_literals(statement: Statement) -> Fingerprint:
-    if _collapses_lists(statement):
-        tokens, literals = list_rewrite.collapse_lists(statement, _find_row_clauses(statement))
-    else:
-        statement = lift_values(statement)
-        tokens, literals = list(statement.tokens), statement.literals
+    tokens, literals = _rewrite_values(statement)
     params: list[Value] = []
     kinds: list[str] = []
     positions: list[int] = []

@@ -35,15 +35,22 @@ class LockRules:
     Attributes:
         own: for the tables and views in its own FROM clause, unless `by_alias` has their lower-case alias.
         inner: for those in its subqueries, derived tables and CTEs.
+        first_derived: for the derived table with which its FROM clause starts, if that has a locking clause.
     """
 
     own: Lock
     inner: Lock
     by_alias: Mapping[str, Lock] = field(default_factory=dict)
+    first_derived: LockRules | None = None
 
     def assign(self, query: Query, sources: Iterable[TableSource]) -> dict[TableSource, Lock]:
         """Return the lock of each of the query's `sources`. Temporary tables have none."""
         own = {source: self.by_alias.get(alias.lower(), self.own) for source, alias in _list_own_tables(query)}
+        if self.first_derived is not None:
+            assert isinstance(query, Select)
+            first = next(iter(list_sources(query.sources)))
+            assert isinstance(first, DerivedSource)
+            own |= self.first_derived.assign(first.query, [source for source, _ in _list_own_tables(first.query)])
         return {source: Lock() if source.table.temporary else own.get(source, self.inner) for source in sources}
 
 

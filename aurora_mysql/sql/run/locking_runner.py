@@ -41,6 +41,16 @@ _MAX_SUPPLIED_ROWS = 5_000, 200_000
 _WAIT_ERRORS = (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK, ER.QUERY_INTERRUPTED, ER.LOCK_NOWAIT)
 
 
+async def try_run_with_locks(
+    plan: LockPlan, services: InstanceServices, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+) -> Found | None:
+    """Run a query's own program. Return None, with only some of its locks taken, if the row executor gives up."""
+    for source, lock in plan.locks.items():
+        if lock.mode is not None and (tx.engine.is_writer or lock.is_required):
+            check_writer(tx, source.table, lock.mode)
+    return await _Runner(services, Run(ctx, tx, params), tx).try_run(plan.program)
+
+
 async def read_with_locks(
     plan: LockPlan, services: InstanceServices, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
 ) -> Found | None:
@@ -54,12 +64,9 @@ async def read_with_locks(
         StalePlanError: the plan is that of a sample, and DuckDB needs that of the whole statement.
     """
     locks = {source: lock for source, lock in plan.locks.items() if lock.mode is not None}
-    for source, lock in locks.items():
-        if lock.mode is not None and (tx.engine.is_writer or lock.is_required):
-            check_writer(tx, source.table, lock.mode)
-    runner = _Runner(services, Run(ctx, tx, params), tx)
-    if (found := await runner.try_run(plan.program)) is not None:
+    if (found := await try_run_with_locks(plan, services, ctx, tx, params)) is not None:
         return found
+    runner = _Runner(services, Run(ctx, tx, params), tx)
     require_unpacked(params)
     if not tx.engine.is_writer or not locks:
         return None

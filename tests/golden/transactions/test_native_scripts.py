@@ -32,6 +32,7 @@ MINIMUMS = {
     "lock_holder_progress": (0.25, 1),
     "lock_queues": (0.7, 11),
     "locking": (0.6, 14),
+    "outer_join_locks": (0.65, 1),
     "phantoms": (0.4, 0),
     "read_view_start": (0.6, 0),
     "reads_of_values": (0.65, 0),
@@ -46,7 +47,7 @@ MINIMUMS = {
 #: The other scripts run only with ``--exhaustive``.
 DEFAULT_SCRIPTS = {
     "event_loop": ("deadlocks", "deleted_rows", "gap_waiters", "gaps", "lock_queues", "locking", "savepoints"),
-    "worker": ("deadlocks", "lock_queues", "reads_of_values", "savepoints", "unlocked_tables"),
+    "worker": ("deadlocks", "lock_queues", "outer_join_locks", "reads_of_values", "savepoints", "unlocked_tables"),
 }
 
 

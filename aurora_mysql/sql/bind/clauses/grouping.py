@@ -96,13 +96,18 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
                 raise mysql_error(ER.WRONG_GROUP_FIELD, name)
             if contains_aggregate(target):
                 raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
-        context.pinning += 1
+        # A search's terms change with each execution. `find_grouped` pins them if the statement repeats them.
+        is_search = isinstance(target, exp.MatchAgainst) and node is binder.queries.top and not group.rollup
+        pins = not is_search
+        context.pinning += pins
         try:
             e = binder.bind(target, scope)
         finally:
-            context.pinning -= 1
-        context.pin_literals(target)
+            context.pinning -= pins
         normalized = normalize_names(target, scope)
+        equal = [one for one, _ in group.nodes if is_search and isinstance(one, exp.Expression) and one == normalized]
+        for one in (target, *equal) if pins or equal else ():
+            context.pin_literals(one)
         position = _find_item_position(target, normalized, scope) if group.rollup else None
         # As in MySQL, equal select items are separate keys if their names differ.
         item_name = None if position is None else scope.entries[position][1].lower()

@@ -7,6 +7,7 @@ from sqlglot import exp
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
 from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
+from aurora_mysql.sql.bind.functions.lifted_bytes import LIFTED_BYTES
 from aurora_mysql.sql.bind.grouped_values import check_grouping
 from aurora_mysql.sql.bind.metadata import set_origin
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, describe_item
@@ -18,6 +19,10 @@ from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.functions.aggregates import contains_window
 from aurora_mysql.sql.functions.column_coercion import is_member
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH
+from aurora_mysql.sql.parse.trees import list_nodes
+
+#: A select list is searched for subqueries once for each item, which takes quadratic time.
+_MAX_SEARCHED_ITEMS = 32
 
 
 def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[Entry]:
@@ -51,14 +56,28 @@ def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_pos
     """Return the name of an item without an alias, and record how it depends on the statement's text."""
     names, plan_ctx, item = queries.column_names, queries.context.plan_ctx, node.expressions[position]
     name = names.name_of(node, position, item)
-    if not (isinstance(named_part(item), exp.Column) or node.meta.get(NAMELESS) or plan_ctx.single_use):
+    if not (isinstance(named_part(item), exp.Column) or _has_unused_names(node) or plan_ctx.single_use):
         names.mark_spelled(node, position)
         pattern = names.template_of(node, position, item) if node is queries.top else None
         if pattern is None:
             plan_ctx.pin_literals(item)
+            if any(LIFTED_BYTES in part.meta for part in list_nodes(item)):
+                # The text cache can't tell x'4A' from 0x4A.
+                names.has_fixed_literals = True
+                plan_ctx.rewrites_literals = True
         elif any(isinstance(part, int) for part in pattern.parts):
             plan_ctx.headings[output_position] = pattern
     return name
+
+
+def _has_unused_names(node: exp.Select) -> bool:
+    """Return True for a subquery, and for a later branch of a set operation that can't refer to its own items."""
+    if node.meta.get(NAMELESS):
+        return True
+    is_later_branch = isinstance(node.parent, exp.SetOperation) and node is node.parent.expression
+    if not is_later_branch or any(map(node.args.get, ("group", "having", "order"))):
+        return False
+    return len(node.expressions) <= _MAX_SEARCHED_ITEMS and not any(item.find(exp.Query) for item in node.expressions)
 
 
 def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[list[BoundExpr], list[OutputColumn]]:

@@ -13,6 +13,7 @@ from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.index_lookups import add_array_lookups, add_lookups
+from aurora_mysql.sql.bind.functions.lifted_bytes import LIFTED_BYTES, is_beside_binary, restore_literal
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
 from aurora_mysql.sql.bind.row_forms.conversions import to_double, to_int, to_json, to_text
@@ -81,9 +82,14 @@ def bind_function(binder: Binder, function: Function, node: exp.Expression, scop
     if function.is_special:
         _check_arity(function, len(node.expressions), node.name)
         return binds_syntax[function.names[0]](binder, node, scope)
+    is_lifted = function.names[0] == "unhex" and LIFTED_BYTES in node.meta
+    if is_lifted and not is_beside_binary(binder.context, node, scope):
+        return binder.bind(restore_literal(node, binder.context.plan_ctx), scope)
     nodes = function.argument_nodes(node)
     args = [binder.bind(arg, scope) for arg in nodes]
     e = bind_call(binder, function, args, node.name if isinstance(node, exp.Anonymous) else "")
+    if is_lifted and isinstance(e, FunctionCall):
+        e.replaces_literal = True
     add_array_lookups(binder, e, nodes, scope)
     return e
 

@@ -19,6 +19,7 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
+from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.bound_tree.tree import Expr, IndexLookup, PythonFunction
 from aurora_mysql.sql.plan.dependencies import Dependencies
@@ -28,6 +29,7 @@ from aurora_mysql.sql.udf.fulltext import name_search, parse_search
 
 def _find_index(values: Sequence[BoundExpr], count: int) -> tuple[Table, Index]:
     """Raises 1191 unless a FULLTEXT index has exactly these columns, and 1210 unless all `count` are of one table."""
+    values = [e.args[0] if isinstance(e, GroupedColumn) else e for e in values]
     columns = [e.origin for e in values if isinstance(e.origin, RelationColumn)]
     if len(columns) < count:
         raise mysql_error(ER.WRONG_ARGUMENTS, "MATCH")

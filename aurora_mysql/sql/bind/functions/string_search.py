@@ -131,10 +131,7 @@ def _warn_about_binary_mix(binder: Binder, e: FunctionCall) -> None:
     operands = [as_searched(arg).type for arg in e.args[:2]]
     if {t.kind for t in operands} == {"string", "binary"}:
         names = ["binary" if t.kind == "binary" else t.collation or CONNECTION_COLLATION for t in operands]
-        binder.context.cacheable = False
-        binder.context.plan_ctx.ctx.warn(
-            "Warning", ER.CHARACTER_SET_MISMATCH, mysql_error(ER.CHARACTER_SET_MISMATCH, *names, e.operation).message
-        )
+        binder.context.warn_extension(mysql_error(ER.CHARACTER_SET_MISMATCH, *names, e.operation))
 
 
 @row_rule("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")

@@ -50,22 +50,18 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
     collation = collation_of(subject, pattern) or context.settings.collation_connection
     if "binary" in (subject.type.kind, pattern.type.kind):
         collation = "binary"
-    plain = (
-        _find_plain_pattern(context, pattern, scope) if escape == "\\" and has_plain_like(subject, collation) else None
-    )
+    plain = _find_plain_pattern(context, pattern) if escape == "\\" and has_plain_like(subject, collation) else None
     negated = bool(node.args.get("negate"))
     e = BoundLike("like", types.BOOL, args, collation=collation, escape=escape, is_negated=negated, plain_pattern=plain)
     return binder.add_row_form(e, _make_like)
 
 
-def _find_plain_pattern(context: BindContext, pattern: Typed, scope: Scope) -> str | None:
+def _find_plain_pattern(context: BindContext, pattern: Typed) -> str | None:
     """Return `BoundLike.plain_pattern`, and record that the plan or only its SQL depends on that literal."""
     if pattern.type.kind != "string" or not pattern.is_literal or "\\" in pattern.value or not pattern.value.isascii():
         return None
-    if pattern.param_index is not None and scope.clause in ("where clause", "order clause"):
+    if pattern.param_index is not None:
         context.plan_ctx.mark_inlined(pattern.param_index)
-    else:
-        context.pin(pattern)
     return str(pattern.value)
 
 

@@ -9,15 +9,19 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from aurora_mysql.sql.parse.rewrites.list_rewrite import TokenRewriter
+from aurora_mysql.sql.parse.rewrites.list_rewrite import LIST_THRESHOLD, TokenRewriter
 from aurora_mysql.sql.parse.tokens.statement import Statement, parse_number_token
 from aurora_mysql.sql.result import Value
 
 #: The kinds of a lifted hexadecimal literal without and with _binary, until the fingerprint is made.
 HEX_KINDS = ("x", "X")
 _HEX = re.compile(r"[xX]'([0-9A-Fa-f]*)'|0x([0-9A-Fa-f]+)")
+_WORDS_BEFORE_HEX = ("WHEN", "THEN", "BETWEEN", "AND", "OR", "WHERE")
+_COMPARISONS = ("=", "<>", "!=", "<", "<=", ">", ">=", "<=>")
 #: Longer literals are left to the code that avoids copying them.
 _MAX_HEX_CHARS = 65_539
+#: A statement with more tokens is too long for the text cache.
+_MAX_TOKENS = 32_768
 
 
 def read_negative(token: str) -> tuple[str, Value] | None:
@@ -26,25 +30,27 @@ def read_negative(token: str) -> tuple[str, Value] | None:
 
 
 def find_lifted_values(statement: Statement) -> list[tuple[int, int, tuple[str | tuple[str, Value], ...]]]:
-    """Return the first and the last token of each value to lift, and what replaces them.
-
-    The select list is left alone, because its names refer to literals by their number in the original text.
-    """
+    """Return the first and the last token of each value to lift, and what replaces them."""
     tokens = statement.tokens
+    if statement.sample is None and len(tokens) > _MAX_TOKENS:
+        return []
     candidates = [at for at, token in enumerate(tokens) if token[0] in "-0xX" and at not in statement.literals]
     if not candidates:
         return []
     start = 0 if statement.type in ("INSERT", "UPDATE", "DELETE") else find_outer_clause(tokens, "FROM")
     found: list[tuple[int, int, tuple[str | tuple[str, Value], ...]]] = []
-    for at in (at for at in candidates if at > start and len(tokens[at]) <= _MAX_HEX_CHARS):
+    for at in (at for at in candidates if at and len(tokens[at]) <= _MAX_HEX_CHARS):
         if (negative := read_negative(tokens[at])) is not None:
-            found.append((at, at, ("-", negative)))
+            # In the select list, the sign of a number that is not compared may decide the type of a column.
+            if at > start or tokens[at - 1] in _COMPARISONS:
+                found.append((at, at, ("-", negative)))
         elif match := _HEX.fullmatch(tokens[at]):
             first = at - (tokens[at - 1][:8].lower() == "_binary")
-            if tokens[first - 1][-1] in "=<>(," or tokens[first - 1][:5].upper() in ("WHEN", "THEN"):
+            if tokens[first - 1][-1] in "=<>(," or tokens[first - 1][:8].upper() in _WORDS_BEFORE_HEX:
                 literal = (HEX_KINDS[first < at], match[1] or match[2] or "")
                 found.append((first, at, ("UNHEX", "(", literal, ")")))
-    return found
+    # Thousands of calls would take longer to plan than the constants that they replace.
+    return found if statement.sample is not None or len(found) < LIST_THRESHOLD else []
 
 
 def lift_values(statement: Statement) -> Statement:

@@ -20,6 +20,7 @@ from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS
 from aurora_mysql.sql.bind.output import EXACT
@@ -91,6 +92,7 @@ async def run_select(
     engine, ctx = run.engine, run.ctx
     plan_ctx = run.make_context(ctx.overlay_temporary_tables(engine.catalog), statement.text)
     plan_ctx.params = shape.params
+    restore_hex_literals(tree, shape.hex_params, plan_ctx)
     isolation = isolation_of(run.services, ctx) if ctx.transaction is None else ctx.transaction.isolation
     # PostgreSQL locks no source. In a function or trigger, the query could wait for its own caller's locks.
     may_lock = engine.is_writer and ctx.postponed_keys is None and not ctx.is_in_substatement

@@ -8,13 +8,13 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 #: A sql_select_limit of at least this value means no limit.
-_NO_LIMIT = 2**62
+NO_LIMIT = 2**62
 
 
 def apply_select_limit(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     """Apply sql_select_limit, which JDBC's setMaxRows sets, to a client's query that has no LIMIT."""
     limit = plan_ctx.settings.sql_select_limit
-    if limit >= _NO_LIMIT or plan_ctx.ctx.call_stack.programs or plan_ctx.stores_values:
+    if limit >= NO_LIMIT or plan_ctx.ctx.call_stack.programs or plan_ctx.stores_values:
         return
     while isinstance(tree, exp.Subquery) and tree.args.get("limit") is None and not tree.args.get("order"):
         tree = tree.this

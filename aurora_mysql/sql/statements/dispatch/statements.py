@@ -9,6 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
+from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.bind.index_hints import unknown_key
 from aurora_mysql.sql.bind.optimizer_hints import resolve_hints
 from aurora_mysql.sql.bind.output import EXACT, RETURNED
@@ -29,8 +30,8 @@ from aurora_mysql.sql.parse.tokens.statement import (
     split,
 )
 from aurora_mysql.sql.statements.admin.server_statements import resolve_database
-from aurora_mysql.sql.statements.dispatch.hex_literals import restore_hex_literals
 from aurora_mysql.sql.statements.dispatch.session_rewrites import (
+    NO_LIMIT,
     apply_auto_is_null,
     apply_select_limit,
     remove_default_escapes,
@@ -51,6 +52,7 @@ from aurora_mysql.sql.statements.dml.update import plan_update
 from aurora_mysql.sql.statements.dml.view_writes import add_view_checks, rewrite_view_write
 from aurora_mysql.sql.statements.select.explain.options import try_parse_options
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
+from aurora_mysql.sql.statements.select.locked_page import try_plan_locked_page
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
 from aurora_mysql.sql.statements.show.statements import plan_describe
@@ -79,6 +81,9 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
         for query in tree.find_all(exp.Query):
             query.meta["ignore"] = True
     hint_error = unknown_key(tree, plan_ctx) if _HINTS.search(shape.key) else None
+    returns_all_rows = not plan_ctx.ctx.call_stack.programs and plan_ctx.settings.sql_select_limit >= NO_LIMIT
+    if returns_all_rows and hint_error is None and (page := try_plan_locked_page(tree, plan_ctx)) is not None:
+        return page
     tables = plan_materialized_subqueries(tree, plan_ctx, plan_select) if _ASSIGNS_OR_LOCKS.search(shape.key) else []
     plan = _plan_tree(tree, statement, plan_ctx)
     if hint_error is not None:

@@ -94,19 +94,28 @@ class MaterializedSubquery(FilledTable):
     def __init__(self, plan: Plan, outputs: Sequence[OutputColumn], *, single: bool) -> None:
         super().__init__([(output.name, _storage_type(output.type)) for output in outputs], single=single)
         self.plan = plan
+        #: The rows by session id, because sessions share a cached plan.
+        self._rows: dict[int, list[Row]] = {}
         for own, output in zip(self.outputs, outputs, strict=True):
             own.type = replace(own.type, zero=max(own.type.zero, output.type.zero))
+
+    def rows(self, ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        return self._rows.get(ctx.session_id, [])
+
+    def release(self, ctx: SessionContext) -> None:
+        self._rows.pop(ctx.session_id, None)
 
     async def fill(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> None:
         """Compute the rows, which also assigns the variables."""
         rows = await all_rows(await self.plan.run(ctx, tx, params))
         convert = [converter(Column(name, kind), strict=False, dates=ANY_DATE) for name, kind in self.columns]
-        self.current_rows, time_slice = [], TimeSlice(ctx)
+        self._rows[ctx.session_id] = []
+        time_slice = TimeSlice(ctx)
         for n, row in enumerate(rows, 1):
             if time_slice.is_over():
                 await time_slice.yield_now()
             values = [None if v is None else c(v, n, ctx.warn) for c, v in zip(convert, row, strict=True)]
-            self.current_rows.append(tuple(values))
+            self._rows[ctx.session_id].append(tuple(values))
 
 
 class MaterializingPlan:

@@ -10,6 +10,7 @@ from pathlib import Path
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import SELECT_S3_ROLE
+from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.fingerprint import parameterize
@@ -69,6 +70,7 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
     fold_names(tree, plan_ctx.catalog)
     restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
     plan_ctx.params = shape.params
+    restore_hex_literals(tree, shape.hex_params, plan_ctx)
     plan_ctx.require(SELECT_S3_ROLE if s3_target else "FILE")
     if s3_target:
         return S3ExportPlan(plan_select(tree, plan_ctx), shape.params, s3_target, plan_ctx.services.buckets)

@@ -81,6 +81,12 @@ def test_first_execution_is_counted_everywhere(server, admin, session):
     assert shown == [(30, '{"warm_up": 1}')]
 
 
+def test_new_value_of_a_pinned_literal_is_no_warm_up(admin, session):
+    for digits in (1, 2, 3, 3):
+        query(session, sql := f"SELECT CAST(n AS DECIMAL(9, {digits})) AS d FROM t WHERE id = 1")
+    assert read_digest(admin, sql) == (1, {"warm_up": 1, "literal": 2}, None)
+
+
 def test_query_enters_the_core_at_once(admin, session):
     for number in range(5):
         query(session, f"SELECT k, n FROM t WHERE id = {number}")
@@ -92,6 +98,7 @@ def test_query_enters_the_core_at_once(admin, session):
     [
         ("SELECT n FROM t WHERE id = 01", "text", None),
         (f"{READ} AND s <> '{'x' * 66_000}'", "too_large", ...),
+        (f"SELECT ({READ} FOR UPDATE)", "not_cached", ...),
         ("SET @a = 1", "statement_type", None),
         ("INSERT IGNORE INTO t (id) SELECT 1 FROM t WHERE id = 0", "clause", None),
         ("SELECT n / 0 FROM t WHERE id = 1", "value", None),

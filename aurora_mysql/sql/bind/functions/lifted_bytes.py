@@ -1,0 +1,78 @@
+"""Decides whether a hexadecimal literal that has become ``UNHEX(parameter)`` can stay so.
+
+The two mean the same only beside a binary string. Beside a number or a text, the literal takes that type.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from sqlglot import exp
+
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.names import find_column
+from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.parentheses import row_items
+
+#: The meta key of such a call, and of the literal that is restored from it. Its value is a `LiftedBytes`.
+LIFTED_BYTES = "lifted_bytes"
+
+
+class LiftedBytes(NamedTuple):
+    has_introducer: bool
+    #: The names of the statement already show that the other column is binary.
+    is_beside_binary: bool
+
+
+def find_counterpart(value: exp.Expr) -> exp.Expr | None:
+    """Return what a value is compared with or assigned to, also from within a row or a branch of CASE."""
+    user: Any = value.parent
+    if isinstance(user, exp.If) and isinstance(case := user.parent, exp.Case):
+        is_assigned = case.parent is not None and isinstance(case.parent.parent, exp.Update)
+        return case.this if value is user.this else find_counterpart(case) if is_assigned else None
+    if isinstance(user, exp.Tuple) and isinstance(rows := user.parent, exp.In | exp.Values):
+        inserted = rows.parent.this.expressions if isinstance(rows.parent, exp.Insert) else ()
+        pairs = zip(
+            row_items(rows.this) or () if isinstance(rows, exp.In) else inserted, user.expressions, strict=False
+        )
+        return next((subject for subject, item in pairs if item is value), None)
+    if isinstance(user, exp.Between):
+        # A numeric limit would make the other one a number too.
+        return (
+            user.this
+            if all(
+                user.args[limit].name.upper() == "UNHEX" and isinstance(user.args[limit], exp.Anonymous)
+                for limit in ("low", "high")
+            )
+            else None
+        )
+    if type(user) in COMPARISONS and value is user.this:
+        return user.expression if isinstance(user.expression, exp.Column) else None
+    return user.this if type(user) in COMPARISONS or isinstance(user, exp.In) else None
+
+
+def is_beside_binary(context: BindContext, call: exp.Expression, scope: Scope) -> bool:
+    """Return True if `call` is compared with or assigned to a binary column."""
+    if call.meta[LIFTED_BYTES].is_beside_binary:
+        return True
+    other = find_counterpart(call)
+    if not isinstance(other, exp.Column):
+        return False
+    outer: Scope | None = scope
+    while outer is not None and not other.table:
+        if outer.alias_first or other.name.lower() in outer.items:
+            return False  # The name may stand for a select item.
+        outer = outer.parent
+    found = find_column(context, other, scope)
+    return found is not None and found[0].type.kind == "binary" and not found[0].type.is_geometry
+
+
+def restore_literal(call: exp.Expr, plan_ctx: PlanContext) -> exp.Expression:
+    """Return the literal that `call` stands for, and make the plan depend on its value."""
+    (digits,) = call.expressions
+    plan_ctx.pin_literals(digits)
+    literal = exp.HexString(this=digits.this)
+    literal.meta[LIFTED_BYTES] = lifted = call.meta[LIFTED_BYTES]
+    return exp.Introducer(this="_binary", expression=literal) if lifted.has_introducer else literal
