@@ -23,8 +23,8 @@ import numpy as np
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.engine.columnstore.database import open_read_only
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure, is_resource_shortage
+from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
 from aurora_mysql.errors import DamagedFileError, StorageError
 from aurora_mysql.redo.catalog_codec import decode_catalog
@@ -72,6 +72,7 @@ async def verify_checkpoint(
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
+        env={"OPENBLAS_NUM_THREADS": "1", **os.environ},  # NumPy's unused threads spin when they start
     )
     try:
         request = key_line + encode_manifest(checkpoint) + b"\n" + json.dumps(changed).encode()

@@ -27,7 +27,8 @@ from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import count_commit_rows
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
-from aurora_mysql.engine.columnstore.database import ColumnStore, open_read_only
+from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout

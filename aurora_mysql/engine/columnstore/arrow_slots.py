@@ -14,7 +14,8 @@ from aurora_mysql.engine.rows.large_overlay import SpooledBatches
 _MAX_SLOTS = 16
 #: DuckDB's planner doesn't know the size of a slot, and must know that of a larger table.
 _MAX_SLOT_ROWS = 2048
-_EMPTY = pa.table({"unused": pa.array([], pa.int64())})
+#: Converting a Python list would import pandas before a process can hide it.
+_EMPTY = pa.Table.from_batches([], pa.schema([("unused", pa.int64())]))
 
 
 class Slot:

@@ -33,6 +33,7 @@ from aurora_mysql.engine.columnstore import filesystem
 from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots, Slot
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.eviction_queues import EvictionQueues
+from aurora_mysql.engine.columnstore.filesystem import escape_path
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
 from aurora_mysql.engine.columnstore.scan_counters import ScanCounters
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
@@ -121,11 +122,11 @@ class ColumnStore:
         # With a cursor of its own, the limit can be raised even after the applier's transaction has failed.
         self.memory = MemoryLimit(connection.cursor(), memory_limit_bytes, self.file.size)
         name_of = filesystem.mount(connection, root, spill, (path, self.file))
-        connection.execute(f"SET temp_directory = '{_escape(str(spill) if root is None else name_of(spill))}'")
+        connection.execute(f"SET temp_directory = '{escape_path(str(spill) if root is None else name_of(spill))}'")
         if root is not None:  # DuckDB can't see the disk behind this file system and would fill it
             max_bytes = int(shutil.disk_usage(spill).free * _SPILL_SHARE)
             connection.execute(f"SET max_temp_directory_size = '{max_bytes} bytes'")
-        connection.execute(f"ATTACH '{_escape(name_of(path))}' AS vol (RECOVERY_MODE 'no_wal_writes')")
+        connection.execute(f"ATTACH '{escape_path(name_of(path))}' AS vol (RECOVERY_MODE 'no_wal_writes')")
         # Only :meth:`close` knows whether the tables have all the commits that the file would claim.
         connection.execute("PRAGMA disable_checkpoint_on_shutdown")
         connection.execute("USE vol")
@@ -326,29 +327,6 @@ class ColumnStore:
         self.file.close()
 
 
-def open_read_only(
-    path: Path, root: RootKey | None, file: filesystem.OpenFile | None = None
-) -> duckdb.DuckDBPyConnection:
-    """Return a read-only connection with the file at `path`, or `file` under that name, as its default database.
-
-    Raises:
-        duckdb.Error: if the file can't be opened.
-    """
-    connection = duckdb.connect(":memory:", config={"threads": 1})
-    spill = path.with_name("spill")
-    name_of: Callable[[Path], str] = str
-    if root is not None or file is not None:
-        name_of = filesystem.mount(connection, root, spill, None if file is None else (path, file))
-    connection.execute(f"SET temp_directory = '{_escape(str(spill) if root is None else name_of(spill))}'")
-    connection.execute(f"ATTACH '{_escape(name_of(path))}' AS vol (READ_ONLY)")
-    connection.execute("USE vol")
-    return connection
-
-
 def _list_native_threads() -> set[int]:
     """Return the ids of this process's threads that Python did not start."""
     return set(map(int, os.listdir("/proc/self/task"))) - {t.native_id for t in threading.enumerate()}
-
-
-def _escape(text: str) -> str:
-    return text.replace("'", "''")

@@ -58,6 +58,27 @@ def mount(
     return lambda path: f"{_PREFIX}{path}"
 
 
+def open_read_only(path: Path, root: RootKey | None, file: OpenFile | None = None) -> duckdb.DuckDBPyConnection:
+    """Return a read-only connection with the file at `path`, or `file` under that name, as its default database.
+
+    Raises:
+        duckdb.Error: if the file can't be opened.
+    """
+    connection = duckdb.connect(":memory:", config={"threads": 1})
+    spill = path.with_name("spill")
+    name_of: Callable[[Path], str] = str
+    if root is not None or file is not None:
+        name_of = mount(connection, root, spill, None if file is None else (path, file))
+    connection.execute(f"SET temp_directory = '{escape_path(str(spill) if root is None else name_of(spill))}'")
+    connection.execute(f"ATTACH '{escape_path(name_of(path))}' AS vol (READ_ONLY)")
+    connection.execute("USE vol")
+    return connection
+
+
+def escape_path(name: str) -> str:
+    return name.replace("'", "''")
+
+
 class _FileInfo(TypedDict):
     name: str
     size: int

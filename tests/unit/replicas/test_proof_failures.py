@@ -33,3 +33,9 @@ def test_a_proof_ends_when_its_instance_is_gone():
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         process.stdout.close()  # the open input keeps the proof from finishing
         assert process.wait(60) == 1
+
+
+def test_the_verifier_imports_neither_arrow_nor_pandas() -> None:
+    """Each checkpoint starts a verifier, whose imports cost more than the proof of a small file."""
+    code = "import sys, replicas.proof; print({'pyarrow', 'pandas'} & sys.modules.keys())"
+    assert subprocess.check_output([sys.executable, "-c", code], text=True) == "set()\n"
