@@ -19,7 +19,7 @@ from aurora_mysql.engine.rows.duckdb_values import to_duckdb_param
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.redo.record import Row
 
-#: Up to this many keys are deleted one by one, which uses DuckDB's index instead of a scan.
+#: Up to this many keys are deleted by their values, which uses DuckDB's index instead of a scan.
 _POINT_DELETE_KEYS = 4
 #: DuckDB uses the index for a list of keys only if it matches at most this many rows.
 _MAX_LISTED_KEYS = 2000
@@ -83,12 +83,13 @@ class RowStatements:
 
         A join is the cheapest way, but reads all keys of the table. Pass `avoids_scan` if it may have to fetch them.
         """
-        if len(keys) <= _POINT_DELETE_KEYS:
-            for key in keys:
-                self._con.execute(parse_cached(self._con, self._delete_one), [to_duckdb_param(value) for value in key])
-        elif avoids_scan and self._delete_listed and _can_be_listed(keys):
+        are_few = len(keys) <= _POINT_DELETE_KEYS
+        if len(keys) > 1 and (are_few or avoids_scan) and self._delete_listed and _can_be_listed(keys):
             placeholders = ", ".join("?" * len(keys))
             self._con.execute(f"{self._delete_listed}({placeholders})", [key[0] for key in keys])
+        elif are_few:
+            for key in keys:
+                self._con.execute(parse_cached(self._con, self._delete_one), [to_duckdb_param(value) for value in key])
         else:
             self._keys.run(self._delete, self.arrow.keys(keys))
 

@@ -20,7 +20,7 @@ from aurora_mysql.redo.spilled_changes import count_inserted
 #: For this long after a DuckDB read, more reads are expected and the backlog is kept small.
 RECENT_READ_S = 10.0
 #: The deferred commits change at most this many tables.
-MAX_TABLES = 64
+MAX_TABLES = 32
 #: The event loop examines at most this many changes at a time. More than that are worth a batch.
 _MAX_NEW_CHANGES = 500
 
