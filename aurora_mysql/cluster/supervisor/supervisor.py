@@ -2,6 +2,8 @@
 
 Events (an exit, a request) and a 50 ms tick trigger :meth:`Supervisor._reconcile`, which kills hung instances, elects a
 writer if there is none, and assigns endpoints. Instances keep serving without a supervisor; a new one adopts them.
+
+While the cluster is settled, most ticks only check that the instances respond.
 """
 
 from __future__ import annotations
@@ -52,6 +54,8 @@ log = logging.getLogger(__name__)
 #: The time that a process gets to dump its stacks before it is killed.
 _STACK_DUMP_S = 0.5
 INSTANCE_MODULE = "aurora_mysql.cluster.instance_main"
+#: A settled cluster is reconciled after this many ticks without an event.
+_SETTLED_TICKS = 5
 
 
 class Supervisor:
@@ -151,13 +155,11 @@ class Supervisor:
                 scaler = AutoScaler(rules, handle_request, self._list_scalable_readers)
                 self._tasks.add(asyncio.create_task(scaler.run(), name="auto-scaler"))
             stopped = asyncio.create_task(stop.wait())
+            stopped.add_done_callback(lambda _: self.group.changed.set())
             while not stopped.done() and not (self.fleet is not None and self.fleet.state.is_removed):
                 async with self.group.lock:
-                    await self._reconcile()
-                changed = asyncio.create_task(self.group.changed.wait())
-                await asyncio.wait((changed, stopped), timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
-                changed.cancel()
-                self.group.changed.clear()
+                    is_complete = await self._reconcile()
+                await self._wait_for_event(_SETTLED_TICKS if is_complete and self.ready.is_set() else 1)
                 if self.group.failure:
                     stopped.cancel()
                     raise ControlError(self.group.failure)
@@ -240,9 +242,32 @@ class Supervisor:
 
     # -- reconciling --------------------------------------------------------------------------------------------
 
-    async def _reconcile(self) -> None:
+    async def _wait_for_event(self, max_ticks: int) -> None:
+        """Wait for an event, for a tick at which the cluster needs attention, or for `max_ticks`."""
+        loop = asyncio.get_running_loop()
+
+        def tick(number: int) -> None:
+            nonlocal timer
+            now_s = time.monotonic()
+            # A gap between its checks would restart a hang detector.
+            healthy = (m.is_responsive and m.check_health(now_s) == "ok" for m in self.group.members.values())
+            if number < max_ticks and self.is_settled and all(healthy):
+                timer = loop.call_later(TICK_S, tick, number + 1)
+            else:
+                self.group.changed.set()
+
+        timer = loop.call_later(TICK_S, tick, 1)
+        try:
+            await self.group.changed.wait()
+        finally:
+            timer.cancel()
+        self.group.changed.clear()
+        await asyncio.sleep(0)  # waiting for an event that is already set lets no other task run
+
+    async def _reconcile(self) -> bool:
+        """Return True if there is a writer, and all instances serve their endpoints."""
         if self.suspended:
-            return
+            return False
         now_s = time.monotonic()
         for member in self.group.members.values():
             verdict = member.check_health(now_s)
@@ -261,6 +286,7 @@ class Supervisor:
         if self.ready.is_set():
             self.formats.advance_if_due(now_s)
         self._checkpoints.start_if_due(now_s, None if self.fleet is None else self.fleet.state)
+        return is_complete
 
     async def _kill_hung(self, member: InstanceHandle, process: InstanceProcess, verdict: Verdict) -> None:
         """Kill a hung instance."""

@@ -158,7 +158,8 @@ class VolumeReader:
 
     def first_lsn(self) -> int:
         """Return the lowest readable LSN, or the first to be written if the log is empty."""
-        return min((start for start, _ in self.segment_sizes()), default=self._readable()[1].start_lsn)
+        starts = [start for start, _ in self.segment_sizes()]
+        return min(starts) if starts else self._readable()[1].start_lsn
 
     def list_epoch_starts(self) -> list[int]:
         """Return the LSNs at which the writers have begun, in order."""

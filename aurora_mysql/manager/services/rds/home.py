@@ -52,6 +52,16 @@ async def sync_home(manager: Manager) -> None:
     await follow_writer(manager, cluster)
 
 
+def summarize_home(manager: Manager) -> object | None:
+    """Return a value that changes with what :func:`sync_home` reads, or None if that is unknown. No request is sent."""
+    cluster = next((cluster for cluster in manager.clusters.values() if cluster.is_home), None)
+    if cluster is None or (status := manager.get_component(Observer).get_last(cluster.resource_id)) is None:
+        return None
+    instances = [{**member, "applied_lsn": 0, "lag_ms": None} for member in status["instances"]]
+    supervisor = cluster.directory.find_process("supervisor")  # a new one may have another configuration
+    return manager.store.revision, supervisor, status["endpoints"], instances
+
+
 def _find_home(document: Document) -> ClusterRecord | None:
     return next((record for record in document[CLUSTERS].values() if record["is_home"]), None)
 

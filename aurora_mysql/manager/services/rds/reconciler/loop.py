@@ -14,7 +14,7 @@ from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import commit_event
-from aurora_mysql.manager.services.rds.home import sync_home
+from aurora_mysql.manager.services.rds.home import summarize_home, sync_home
 from aurora_mysql.manager.services.rds.observer import Observer
 from aurora_mysql.manager.services.rds.reconciler.directory import is_outdated, update_config_file
 from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, is_running
@@ -32,6 +32,8 @@ _BUSY_INTERVAL_S, _IDLE_INTERVAL_S = 0.15, 2.0
 _RETRY_SHARE, _MAX_RETRY_S = 0.25, 30.0
 #: A step that fails for less time than this, as many do during a failover, causes no event.
 _REPORT_AFTER_S = 5.0
+#: The home cluster's records are updated this often even if its reconciler has seen no change.
+_HOME_SYNC_INTERVAL_S = 10.0
 
 
 @dataclass(slots=True)
@@ -144,10 +146,17 @@ async def reconcile_clusters(manager: Manager) -> None:
 
 async def follow_home(manager: Manager) -> None:
     """Notice the home cluster's creation, and the instances that the command line adds and removes."""
+    synced: object | None = None
+    due_s = 0.0
     while True:
         await asyncio.sleep(_IDLE_INTERVAL_S)
+        summary = summarize_home(manager)
+        if summary is not None and summary == synced and time.monotonic() < due_s:
+            continue
         try:
             await sync_home(manager)
+            synced = summary
+            due_s = time.monotonic() + _HOME_SYNC_INTERVAL_S
         except ApiError as error:  # expected while machines join, or too few are reachable
             log.warning("the records of the home cluster can't be updated now: %s", error)
 
