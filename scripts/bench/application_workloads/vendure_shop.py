@@ -15,9 +15,12 @@ SERVER = """
 const vendure = require('@vendure/core');
 const [port, databasePort] = process.argv.slice(2).map(Number);
 const database = {type: 'mysql', host: '127.0.0.1', port: databasePort, username: 'root', database: 'vendure'};
+// The default, bcrypt, needs an installation script that downloads a binary.
+const hash = async text => require('crypto').createHash('sha256').update(text).digest('hex');
+const passwordHashingStrategy = {hash, check: async (text, stored) => await hash(text) === stored};
 vendure.bootstrap({
     apiOptions: {hostname: '127.0.0.1', port},
-    authOptions: {tokenMethod: 'cookie'},
+    authOptions: {tokenMethod: 'cookie', passwordHashingStrategy},
     dbConnectionOptions: {...database, synchronize: true},
     paymentOptions: {paymentMethodHandlers: [vendure.dummyPaymentHandler]},
     plugins: [vendure.DefaultSearchPlugin.init({})],

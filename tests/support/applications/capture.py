@@ -37,14 +37,14 @@ _PHP = ("php-cli", "php-mysql")
 #: An application's name is also the name of its database.
 APPLICATIONS = {
     "wordpress": Application("wordpress_blog.py", 32, debian=(*_PHP, "wordpress", "wordpress-theme-twentytwentythree")),
-    "mediawiki": Application("mediawiki_site.py", 24, debian=(*_PHP, "mediawiki")),
+    "mediawiki": Application("mediawiki_site.py", 16, debian=(*_PHP, "mediawiki")),
     "django": Application("django_admin.py", 64, pypi=("Django==5.2.*",)),
-    "wagtail": Application("wagtail_site.py", 20, pypi=("wagtail==8.1.1", "Django==5.2.*")),
+    "wagtail": Application("wagtail_site.py", 16, pypi=("wagtail==8.1.1", "Django==5.2.*")),
     "keystone": Application("keystone_service.py", 16, pypi=("keystone==30.0.0", "SQLAlchemy==2.1.*")),
     "optuna": Application("optuna_study.py", 20, pypi=("optuna==5.1.0", "SQLAlchemy==2.1.*")),
     "airflow": Application("airflow_scheduler.py", 16, pypi=("apache-airflow==3.4.*", "aiomysql")),
     "gitea": Application("gitea_issues.py", 20, conda=("gitea=1.25",)),
-    "vendure": Application("vendure_shop.py", 20, npm=("@vendure/core@3.5", "mysql2@3.15")),
+    "vendure": Application("vendure_shop.py", 16, npm=("@vendure/core@3.5", "mysql2@3.15")),
 }
 
 

@@ -124,9 +124,9 @@ class _Runner:
 
     def measure(self, events: Sequence[Event], request_interval_s: float) -> tuple[Cost, list[Response]]:
         """Replay the events, and add the totals and the work that the server has deferred to their cost."""
-        with self._target.connect(autocommit=True, ssl_disabled=True) as connection, connection.cursor() as cursor:
+        before = self._target.read_plan_counters()
+        with self._target.connect(ssl_disabled=True) as connection, connection.cursor() as cursor:
             _finish_deferred_work(cursor)
-            before = self._target.read_plan_counters()
             began = self._read_clocks()
             cost, responses = self.replay(events, request_interval_s)
             ended = self._read_clocks()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from tests.support.cluster import Cluster
@@ -20,7 +21,7 @@ class ClusterTarget:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.query = cluster.query
-        self.connect = cluster.connect
+        self.connect = partial(cluster.connect, autocommit=True)
 
     @property
     def port(self) -> int:
