@@ -59,7 +59,7 @@ class ColumnNames:
         if any(isinstance(value, tuple) for value in self._params):
             return None
         tokens = [t for t in self._tokens if t.kind in ("string", "number", "param", "hex")]
-        if len(tokens) != len(self._params):
+        if len(tokens) != len(self._params) and all(t.kind != "param" for t in tokens):
             tokens = [t for t in tokens if t.kind != "hex"]  # Only in some positions do these become values.
         return tokens if len(tokens) == len(self._params) and all(map(_has_value, tokens, self._params)) else None
 

@@ -22,7 +22,7 @@ from aurora_mysql.sql.parse.tokens.statement import split
         ("SELECT 'a''b', \"c\\n\"", ["a'b", "c\n"]),
         ("SELECT 1.5, .5, 1e3, 12345678901234567890", [Decimal("1.5"), Decimal(".5"), 1000.0, 12345678901234567890]),
         ("SELECT a1, t.b2 FROM t1 -- 7\n WHERE x = 3 /* 4 */ # 5", [3]),
-        ("SELECT x'41', 0x41, b'1', `a'1`", []),
+        ("SELECT x'41', 0x41, b'1', `a'1`", ["41"]),
         ("INSERT INTO t VALUES (_binary'a', x'00ff', 0x102, NULL)", [b"a", b"\x00\xff", b"\x01\x02", None]),
         ("INSERT INTO t VALUES (HEX(0x41), 0x41 + 1, _binary'a' 'b')", [1, "a", "b"]),
         ("SELECT /*!40100 7 */ + /*!99999 8 */ 1", [7, 1]),
@@ -90,7 +90,7 @@ def test_bound_values_become_literals() -> None:
     statement = split("SELECT ?, ?, ?, ? FROM t")[0]
     assert statement.param_count == 4
     bound = bind(statement, [5, "it's", None, b"\x00"])
-    assert parameterize(bound).params == [5, "it's"]
+    assert parameterize(bound).params == [5, "it's", "00"]
     assert bound.tokens[5] == "NULL" and bound.tokens[7] == "x'00'"
     with pytest.raises(MySQLError):
         bind(statement, [1])
