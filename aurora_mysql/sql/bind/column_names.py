@@ -141,7 +141,7 @@ def _measure_introducer(token: Token) -> int:
 
 def _has_value(token: Token, value: Value) -> bool:
     if token.kind == "hex":
-        return token.text[_measure_introducer(token) + 2 :].rstrip("'") == value
+        return bool(token.text[_measure_introducer(token) + 2 :].rstrip("'") == value)
     written = token.value.decode(errors="replace") if isinstance(token.value, bytes) else token.value
     return token.kind == "param" or bool(written == value)
 
