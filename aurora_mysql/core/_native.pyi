@@ -16,6 +16,7 @@ from aurora_mysql.core.types import (
     RecordFields,
     RelayOptions,
     SessionOptions,
+    StatementScope,
     Template,
     WriterOptions,
 )
@@ -574,6 +575,7 @@ class Session:
     def __init__(self, core: Core, id: int, state: SessionState, client: object) -> None:
         """`client` identifies the session in its records."""
     def configure(self, state: SessionState, client: object) -> None: ...
+    def set_values(self, values: SessionValues, scope: StatementScope) -> None: ...
     def get_state(self) -> tuple[Any, bool, str | None, bool | None]:
         """Return the tag of the current state, followed by the modes."""
     def is_disposable(self) -> bool:
@@ -898,8 +900,24 @@ class Routine:
     """Holds the compiled steps of a stored program. `variables` is JSON."""
 
     def __init__(self, flow: ControlFlow, variables: str, zone: bytes | int) -> None: ...
-    def add_step(self, position: int, locks: int, step: ProgramStep | None) -> None:
-        """Add a step, or None for an instruction that only Python can run."""
+    def add_step(
+        self, position: int, locks: int, step: ProgramStep | None, reads: Sequence[str], values: SessionValues
+    ) -> bool:
+        """Add a variant for the current types of the user variables `reads`. Return False if only Python can run it."""
+    def find_variant(self, position: int, locks: int, values: SessionValues) -> int | None:
+        """Return the number of the instruction's variant that serves the session, in the order of their addition."""
+
+@final
+class SessionValues:
+    """Holds the core's copy of a session's user variables, and the values of CONNECTION_ID() and USER()."""
+
+    def __init__(self, connection_id: int, user: bytes | None) -> None: ...
+    def set(self, name: str, value: object, collation: str | None) -> None: ...
+    def hide(self, name: str) -> None:
+        """Note that only Python has the variable's value."""
+    def remove(self, name: str) -> None: ...
+    def take_changes(self) -> list[tuple[str, Any, str | None]]:
+        """Return the name, value and collation of each variable that the core has assigned since the last call."""
 
 @final
 class Links:

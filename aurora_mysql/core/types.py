@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from aurora_mysql.core._native import Plan, Routine, StatementCache, TextRows, Transaction, WeightTable, list_lock_modes
+from aurora_mysql.core._native import (
+    Plan,
+    Routine,
+    SessionValues,
+    StatementCache,
+    TextRows,
+    Transaction,
+    WeightTable,
+    list_lock_modes,
+)
 
 #: SQL values. The class of each depends on its column's type, which no annotation can express.
 _Row = tuple[Any, ...]
@@ -295,6 +304,15 @@ class ProgramOptions(NamedTuple):
     checks_foreign_keys: bool
     clock_us: int | None
     max_string_bytes: int
+    values: SessionValues
+
+
+class StatementScope(NamedTuple):
+    """The encoded values of CURRENT_USER() and DATABASE(), and the user variables that a plan treats as constants."""
+
+    account: bytes
+    database: bytes
+    reads: Sequence[str]
 
 
 class StepPart(NamedTuple):
@@ -303,6 +321,7 @@ class StepPart(NamedTuple):
     command: Plan
     variables: Sequence[int | None]
     constants: _Row
+    scope: StatementScope
     #: The variables in LIMIT.
     limits: Sequence[int] = ()
 

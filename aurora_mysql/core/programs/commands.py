@@ -20,6 +20,7 @@ class _ProcedureCall(TypedDict):
 
 class _DescribedAction(TypedDict, total=False):
     Select: Output
+    Set: list[str]
     Call: _ProcedureCall
 
 

@@ -286,11 +286,16 @@ class Spatial:
 
 
 class Session:
-    """The values that earlier statements have left in the session."""
+    """The session's identity, and the values that earlier statements have left in it."""
 
     FOUND_ROWS = Opcode(session="found_rows")
     LAST_INSERT_ID = Opcode(session="last_insert_id")
     ROW_COUNT = Opcode(session="row_count")
+    CONNECTION_ID = Opcode(session="connection_id")
+    CURRENT_USER = Opcode(session="current_user")
+    DATABASE = Opcode(session="database")
+    USER = Opcode(session="user")
+    USER_VARIABLE = Opcode(session="user_variable")
 
 
 class Postgresql:

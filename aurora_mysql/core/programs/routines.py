@@ -86,6 +86,21 @@ class ResultFormat(TypedDict):
 Target = tuple[int, bool]
 
 
+class UserTarget(TypedDict):
+    name: str
+    collation: str | None
+    digits: int
+    is_json: bool
+    is_decimal: bool
+
+
+class RowTargets(NamedTuple):
+    """The variables that get a row, each with the position of its column."""
+
+    locals: Sequence[tuple[int, Target]]
+    users: Sequence[tuple[int, UserTarget]]
+
+
 class Arguments(NamedTuple):
     inputs: Sequence[Target]
     outputs: Sequence[tuple[int, Target]]
@@ -93,7 +108,8 @@ class Arguments(NamedTuple):
 
 class _ActionWithOperands(TypedDict, total=False):
     Assign: list[Target]
-    Into: list[Target]
+    Into: RowTargets
+    Set: UserTarget
     Open: int
     Send: ResultFormat
     Call: Arguments

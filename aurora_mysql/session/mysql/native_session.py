@@ -210,6 +210,7 @@ class NativeSession:
         else:  # the prepared statements of the old object would keep outdated plans in memory
             self._session = _native.Session(engine.native.core, ctx.session_id, state.native, tag)
             engine.locks.add_session(ctx)
+        self._session.set_values(ctx.user_variables.native, ctx.describe_scope())
         self._state, self._state_tag = state, state.variables
         return self._session
 

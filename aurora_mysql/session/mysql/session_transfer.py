@@ -231,7 +231,7 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
         client_library=fields.get("client_library", ""),
         connected_at_s=fields.get("connected_at_s", time.time()),
     )
-    return SessionContext(
+    ctx = SessionContext(
         connection.connection_id,
         user,
         info,
@@ -239,7 +239,6 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
         mandatory_roles=frozenset(mandatory),
         database=fields.get("database", ""),
         variables=fields.get("variables", {}),
-        user_variables=fields.get("user_variables", {}),
         autocommit=fields.get("autocommit", True),
         next_isolation=fields.get("next_isolation"),
         next_read_only=fields.get("next_read_only"),
@@ -248,3 +247,5 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
         found_rows=fields.get("found_rows", 0),
         status=fields.get("status", unknown_tls if fields.get("tls") else {}),
     )
+    ctx.user_variables.update(fields.get("user_variables", {}))
+    return ctx

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.core._native import SessionValues
+from aurora_mysql.core.types import StatementScope
 from aurora_mysql.engine.client_session import DdlOptions
 from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.private_catalog import PrivateCatalog
@@ -21,6 +23,7 @@ from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session_parts import CallStack, ClientInfo, CommandActivity, StatementState, Warning_
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import StatementRecord
+from aurora_mysql.sql.context.user_variables import UserVariables
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.sql.result import Value
@@ -99,7 +102,7 @@ class SessionContext:
     mandatory_roles: frozenset[tuple[str, str]] = frozenset()
     variables: Mapping[str, Any] = field(default_factory=dict)
     settings: SessionSettings = field(init=False)
-    user_variables: dict[str, Any] = field(default_factory=dict)
+    user_variables: UserVariables = field(init=False)
     #: Returns the cluster's engine version, which can change during a session.
     get_engine_version: Callable[[], EngineVersion] = field(default=lambda: MYSQL_80, kw_only=True)
     transaction: Transaction | None = None
@@ -135,6 +138,23 @@ class SessionContext:
     def __post_init__(self) -> None:
         self.login_account = (self.user.user, self.user.host)
         self.replace_variables(self.variables)
+        user = self.session_user.encode(errors="surrogatepass") if self.client.login_user else None
+        self.user_variables = UserVariables(SessionValues(self.connection_id, user))
+
+    @property
+    def session_user(self) -> str:
+        """The value of USER()."""
+        return f"{self.client.login_user or self.user.user}@{self.client.login_host or 'localhost'}"
+
+    @property
+    def current_user(self) -> str:
+        """The value of CURRENT_USER()."""
+        return f"{self.user.user}@{self.user.host}"
+
+    def describe_scope(self, reads: Iterable[str] = ()) -> StatementScope:
+        """Return the core's values for the current account and database, and a statement's user variables."""
+        account = self.current_user.encode(errors="surrogatepass")
+        return StatementScope(account, self.database.encode(errors="surrogatepass"), list(reads))
 
     def get_variable(self, name: str) -> Any:
         """Return the session's value of a variable that is stored in `variables`, by lower-case name."""

@@ -32,6 +32,7 @@ from aurora_mysql.sql.routines.local_expressions import try_parse_local
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.run.row_query import RowQuery
+from aurora_mysql.sql.statements.admin.set_statement import SetPlan
 from aurora_mysql.sql.statements.dml.delete import DeletePlan
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
 from aurora_mysql.sql.statements.dml.update import UpdatePlan
@@ -168,10 +169,17 @@ def require_native_hints(statement: Statement, plan: Plan) -> None:
     require(hints.affects_only_plan and (hints.time_limit_ms is None or never_waits), PythonReason.CLAUSE)
 
 
+def list_set_targets(plan: Plan) -> list[str]:
+    """Return the user variables of a SET that the core can run, or nothing for any other plan."""
+    return plan.list_literal_targets() if isinstance(plan, SetPlan) else []
+
+
 def _describe_action(
     plan: Plan, ctx: SessionContext, *, is_binary: bool, is_sent: bool
 ) -> tuple[Action, RowProgram | None, Sequence[WritePlan]]:
     require(ctx.settings.aurora_memory_plans, PythonReason.SESSION_STATE)
+    if names := list_set_targets(plan):
+        return {"Set": names}, None, ()
     if isinstance(plan, InsertPlan):
         require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
         return "Insert", None, [plan.target]

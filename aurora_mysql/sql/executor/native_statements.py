@@ -26,7 +26,13 @@ from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.executor.command_columns import describe_columns, require_spelling
 from aurora_mysql.sql.executor.command_output import ResultFormat
-from aurora_mysql.sql.executor.commands import CALL_CONSTANTS, build_call, build_command, require_native_hints
+from aurora_mysql.sql.executor.commands import (
+    CALL_CONSTANTS,
+    build_call,
+    build_command,
+    list_set_targets,
+    require_native_hints,
+)
 from aurora_mysql.sql.executor.folded_statements import FoldedStatements
 from aurora_mysql.sql.executor.hints import planning_with_hints
 from aurora_mysql.sql.executor.planning import Planning
@@ -285,13 +291,13 @@ class NativeStatements:
             links += call.links
             template = template._replace(params=(*params, *CALL_CONSTANTS.values()), pinned=list(call.pinned))
             return _native.Statement(call.native, tag, template, None, 0), None
-        if cached is None or known.verb == "SET":
+        if cached is None or (known.verb == "SET" and not (isinstance(source, str) and list_set_targets(cached.plan))):
             if (name := classify_native(statement)) is None:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
             if name in SAVEPOINT_KEYWORDS:
                 template = template._replace(params=(parse_savepoint_name(statement),))
             return _native.Statement(name, tag, template, None, 0), None
-        require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
+        require(known.verb in (*NATIVE_TYPES, "SET") or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
         require_native_hints(statement, cached.plan)
         self._planning.check_privileges(ctx, cached)
         charset, is_binary = self._results.charset, not isinstance(source, str)

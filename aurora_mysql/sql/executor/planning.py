@@ -222,10 +222,11 @@ class Planning:
         shape = parameterize(statement)
         variables = _list_variable_types(ctx, statement)
         key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx), *variables)
+        key += _list_checked_types(ctx, statement)
         cached = self._find_plan(ctx, key, shape.params, statement)
         if cached is None:
             plan_ctx = self._begin_plan(ctx, statement, shape.params)
-            plan_ctx.typed_variables = frozenset(name.lower() for name, _ in variables)
+            plan_ctx.typed_variables = statement.typed_variables.union(name.lower() for name, _ in variables)
             cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
             if variables:
                 cached.plan.cacheable = False  # The keys of the other caches lack the types.
@@ -274,10 +275,12 @@ class Planning:
             environment = self.environment(ctx)
             if shape is not None:
                 key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx))
+                key += _list_checked_types(ctx, statement)
                 cached = self._find_plan(ctx, key, shape.params, statement)
                 if cached is not None:
                     return cached, shape.params
             plan_ctx = self._begin_plan(ctx, statement, () if shape is None else shape.params)
+            plan_ctx.typed_variables = statement.typed_variables
             plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx))
             if self.environment(ctx) == environment and plan_ctx.dependencies.is_current():
                 return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
@@ -364,11 +367,18 @@ class Planning:
 
 def _list_variable_types(ctx: SessionContext, statement: Statement) -> list[tuple[str, object]]:
     """Return the name and type of a query's user variables. Those from INTO on are left out, since INTO only writes."""
-    if statement.type != "SELECT" or "@" not in statement.text:
+    if statement.type != "SELECT" or "@" not in statement.text or statement.typed_variables:
         return []
     tokens = takewhile(lambda token: token.upper() != "INTO", statement.tokens)
     names = [token[1:] for token in tokens if token.startswith("@") and token[1:].isidentifier()]
     return [(name, t) for name in names if (t := find_variable_type(ctx.user_variables.get(name.lower()))) is not None]
+
+
+def _list_checked_types(ctx: SessionContext, statement: Statement) -> tuple[Hashable, ...]:
+    """Return the part of a plan's key for `Statement.typed_variables`."""
+    values = ctx.user_variables
+    names = sorted(statement.typed_variables)
+    return tuple([(name, name in values, find_variable_type(values.get(name))) for name in names])
 
 
 def _parameterize_and_hash(statement: Statement) -> Fingerprint:

@@ -36,7 +36,8 @@ class CompiledProgram:
     Attributes:
         uses_tables: its steps may read and write tables. Otherwise, only its expressions are compiled.
         dependencies: those of its definition, its privilege checks, its steps and its callees.
-        steps: the instructions that invocations have reached, by position and `ProgramOptions.read_locks`.
+        steps: the instructions that invocations have reached, by position and `ProgramOptions.read_locks`. Each has
+            a variant for each combination of its user variables' types.
         callees: keeps the programs that its steps invoke in the cache.
     """
 
@@ -45,7 +46,7 @@ class CompiledProgram:
     uses_tables: bool
     is_on_writer: bool
     dependencies: Dependencies
-    steps: dict[tuple[int, int], StepKind] = field(default_factory=dict)
+    steps: dict[tuple[int, int], list[StepKind]] = field(default_factory=dict)
     callees: list[CompiledProgram] = field(default_factory=list)
     size_bytes: int = 0
 

@@ -117,8 +117,10 @@ class Invocation(Variables):
                 continue
             key = self.frame.position, options.read_locks
             self.names = self._program.flow.instructions[key[0]].names
-            if key in compiled.steps or key == compiled_key:
-                return compiled.steps.get(key, "python")
+            if (variant := compiled.native.find_variant(*key, options.values)) is not None:
+                return compiled.steps[key][variant]
+            if key == compiled_key:
+                return "python"
             await programs.compile_step(compiled, compiled_key := key, self)
 
     def _run_frame(

@@ -30,6 +30,8 @@ _STRING_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext"
 SIZED_STRING_TYPES = ("char", "varchar", "binary", "varbinary")
 #: These store the bytes of a BIT column or variable, and the digits of a computed BIT.
 BLOB_TYPES = ("tinyblob", "blob", "mediumblob", "longblob")
+#: A user variable holds a date or time as a string of this collation.
+TEMPORAL_COLLATION = "latin1_swedish_ci"
 _MEMBER_TYPES = ("enum", "set")
 _NUMERIC_TYPES = INTEGER_TYPES | {"decimal", "float", "double", "bit", "year"}
 _FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _JSON, _DECIMAL = 4, 7, 11, 12, 13, 245, 246  # type codes of the protocol
@@ -94,7 +96,7 @@ def format_temporal(value: Value, digits: int) -> Value:
     """Return a date or time as the text that a user variable holds, and any other value unchanged."""
     if not isinstance(value, dt.date | dt.timedelta | ZeroDate):
         return value
-    return add_collation(str(_as_text(min(digits, 6), value)), "latin1_swedish_ci")
+    return add_collation(str(_as_text(min(digits, 6), value)), TEMPORAL_COLLATION)
 
 
 def to_user_variables(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:

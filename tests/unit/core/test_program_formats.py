@@ -56,7 +56,7 @@ STRUCTS = {
     instructions: "Code",
     operands: "Aggregate Window",
     postgresql: "Description InsertedRows",
-    routines: "Code Handler Instruction ResultFormat Scope Variable",
+    routines: "Code Handler Instruction ResultFormat Scope UserTarget Variable",
     searches: "Candidate Choice Index IndexScan InvertedScan KeyPart Locking Loop Range Reading Search",
     writes: "Assignment Check Column Definition Expr ForeignKey Identity Key Lookup Rules Unique",
 }

@@ -33,6 +33,11 @@ _OPCODES = {
     "found_rows": opcodes.Session.FOUND_ROWS,
     "last_insert_id": opcodes.Session.LAST_INSERT_ID,
     "row_count": opcodes.Session.ROW_COUNT,
+    "connection_id": opcodes.Session.CONNECTION_ID,
+    "current_user": opcodes.Session.CURRENT_USER,
+    "database": opcodes.Session.DATABASE,
+    "user": opcodes.Session.USER,
+    "ps_current_thread_id": opcodes.Session.CONNECTION_ID,
 }
 
 

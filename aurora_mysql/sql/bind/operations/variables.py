@@ -102,7 +102,12 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundE
             return replace(bind_constant(types.NULL, None), operation=operation)
         if isinstance(value, CollatedText) and value_type(value).byte_codec and not _stands_alone(node):
             value = str(value)  # as utf8mb4, it combines with any text without a loss
-        return _bind_variable(binder, node.key, value, lambda ctx, tx: drop_collation(ctx.user_variables.get(name)))
+        fixed = _bind_variable(binder, node.key, value, lambda ctx, tx: _read_unchanged(ctx, name))
+        if name in plan_ctx.typed_variables:
+            operands = (tree.Constant(types.STRING, value=name),)
+            fallback = PythonFunction(lambda run, _: _read_unchanged(run.ctx, name))
+            fixed.row_form = tree.Call(fixed.type, operands, opcode=opcodes.Session.USER_VARIABLE, fallback=fallback)
+        return fixed
     t = value_type(value)
     text_type = t if t.kind == "binary" else types.STRING
     e: BoundExpr = bind_session_value(node.key, partial(_read, name, text_type), text_type, is_long=True)
@@ -133,6 +138,10 @@ def _bind_outer_value(_: Binder, node: exp.Placeholder, __: Scope) -> BoundExpr:
         raise unsupported(node.sql(dialect="mysql")[:64])
     e: SuppliedValue = node.meta[OUTER_VALUE]
     return replace(e, row_form=tree.PythonCall(e.type, function=PythonFunction(lambda run: run.params[e.index])))
+
+
+def _read_unchanged(ctx: SessionContext, name: str) -> Value:
+    return drop_collation(ctx.user_variables.get(name))
 
 
 def _read(name: str, t: SqlType, ctx: SessionContext, _: object) -> Value:

@@ -125,7 +125,12 @@ class ProgramCache:
         read_locks = 2 if reads_lock(self._services, ctx) else int(ctx.call_stack.locks_program_reads)
         clock_us = read_shared_clock_us(ctx)
         return ProgramOptions(
-            read_locks, ctx.client.found_rows_flag, checks_parents(ctx), clock_us, get_max_string_bytes(ctx)
+            read_locks,
+            ctx.client.found_rows_flag,
+            checks_parents(ctx),
+            clock_us,
+            get_max_string_bytes(ctx),
+            ctx.user_variables.native,
         )
 
     async def compile_step(self, compiled: CompiledProgram, key: tuple[int, int], variables: Variables) -> None:
@@ -142,9 +147,12 @@ class ProgramCache:
             log.exception("an instruction of a stored program can't be compiled, and keeps running in Python")
         finally:
             step, ctx.warnings = None if ctx.warnings else step, warnings
-        if not ctx.kill_query and self._services.engine.catalog is catalog:
-            compiled.native.add_step(*key, step)
-            compiled.steps[key] = compiler.kind if step is not None or compiler.kind == "result" else "python"
+        values = ctx.user_variables.native
+        is_missing = compiled.native.find_variant(*key, values) is None  # Another session may have been faster.
+        if is_missing and not ctx.kill_query and self._services.engine.catalog is catalog:
+            has_step = compiled.native.add_step(*key, step, list(compiler.user_variables), values)
+            kind = compiler.kind if has_step or compiler.kind == "result" else "python"
+            compiled.steps.setdefault(key, []).append(kind)
             compiled.size_bytes += ENTRY_BYTES + compiler.size_bytes
             self._planning.memory.update(compiled)
 

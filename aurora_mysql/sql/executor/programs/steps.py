@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from mysql_mimic.types import ColumnType as WireType
@@ -11,13 +13,18 @@ from mysql_mimic.types import ColumnType as WireType
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.core.programs import routines as native
 from aurora_mysql.core.types import ProgramStep, StepPart
+from aurora_mysql.sql.bind.operations.variables import find_variable_type
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.executor.command_output import ResultFormat, describe_output
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, wrap_program
 from aurora_mysql.sql.executor.hints import read_hints
 from aurora_mysql.sql.executor.planning import Planning
-from aurora_mysql.sql.executor.programs.current_user import inline_in_value, inline_in_write
+from aurora_mysql.sql.executor.programs.user_variables import (
+    describe_user_target,
+    list_user_variables,
+    require_fixed_scale,
+)
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
@@ -37,6 +44,8 @@ from aurora_mysql.sql.statements.transactions.statements import classify_native
 from aurora_mysql.sql.type_rules.result_coercion import find_converters
 
 _CONTROLS: dict[str, native.Action] = {"BEGIN": "Begin", "COMMIT": "Commit"}
+#: The parser gives each assignment its own SET. A longer name gets a warning.
+_USER_ASSIGNMENT = re.compile(r"SET @(`?)(?P<name>[\w$.]{1,64})\1\s*:?=\s*(?P<source>.+)", re.DOTALL)
 _BYTES_PER_TOKEN = 200
 #: The core invokes programs recursively on threads with small stacks, so Python makes the calls beyond this depth.
 _MAX_NATIVE_DEPTH = 16
@@ -67,7 +76,8 @@ class StepCompiler:
         self._ctx, self._services = variables.ctx, variables.runner.services
         self.kind: StepKind = "other"
         self.size_bytes = 0
-        self._account = f"{self._ctx.user.user}@{self._ctx.user.host}"
+        #: The outcome holds only for the current types of these.
+        self.user_variables: set[str] = set()
 
     async def compile(self, task: Task | None) -> ProgramStep:
         if isinstance(task, Test):
@@ -101,44 +111,78 @@ class StepCompiler:
     async def _compile_value(self, source: str, target: ColumnType | None) -> tuple[StepPart, bool]:
         """Compile an expression as `Variables.evaluate` reads it. Also return whether its value is a document."""
         variables, ansi_quotes = self._variables, self._ctx.settings.ansi_quotes
-        source = inline_in_value(source, self._account)
+        query = variables.build_query(source, target)
+        reads = self._add_user_variables(query)
         operands = [variables.resolve(name) for name in referenced_names(source, ansi_quotes)]
         if parsed := try_parse_local(source, ansi_quotes, [one[1] if one else None for one in operands], target):
             plan_ctx = make_runtime_context(self._services, self._ctx, dependencies=self._compiled.dependencies)
+            plan_ctx.typed_variables = reads
             local = try_compile_expression(*parsed, plan_ctx, is_local=True)
             if local is not None and not local.may_wait:
                 require(not local.program.needs_python, PythonReason.FUNCTION)
                 self.size_bytes += local.program.size_bytes
                 numbers = [one[0] if (one := operands[at]) else None for at in local.positions]
-                return StepPart(wrap_program(local.program), numbers, (None,) * len(numbers)), local.is_json
+                scope = self._ctx.describe_scope(reads)
+                return StepPart(wrap_program(local.program), numbers, (None,) * len(numbers), scope), local.is_json
         with locking_subqueries(self._ctx):
-            planned = await self._plan(variables.build_query(source, target))
+            planned = await self._plan(query)
         return planned.part, target is not None and _list_documents(planned.columns, [target])[0]
+
+    def _add_user_variables(self, statement: Statement) -> frozenset[str]:
+        names = list_user_variables(statement.tokens)
+        self.user_variables |= names
+        require(all(find_variable_type(self._ctx.user_variables.get(name)) for name in names), PythonReason.DATA_TYPE)
+        return names
+
+    async def _compile_user_assignment(self, name: str, source: str) -> ProgramStep:
+        query = self._variables.build_query(source, None)
+        require_fixed_scale(query.tokens, self._variables)
+        with locking_subqueries(self._ctx):
+            part, columns, program = await self._plan(query)
+        if program is not None and not (program.tables or program.functions):
+            self.kind = "other"
+        target = describe_user_target(name, columns[0])
+        if len(query.tokens) == 4 and 1 in query.literals:
+            target["collation"] = None  # As in a plain SET, a literal by itself takes no collation.
+        return _make_step({"Set": target}, part)
 
     async def _compile_cursor_use(self, use: CursorUse) -> ProgramStep:
         if use.step.action == "OPEN":
             part, columns, _ = await self._plan(use.query)
             return _make_step({"Open": len(columns)}, part)._replace(columns=columns)
         assert self._variables.frame is not None
+        if any(name.startswith("@") for name in use.step.into):
+            # The collations of the columns could differ after the next OPEN.
+            require(not any(token.startswith("@") for token in use.query.tokens), PythonReason.SESSION_STATE)
         return _make_step(
             self._describe_into(use.step.into, self._variables.frame.get_cursor_columns(use.number) or ())
         )
 
     def _describe_into(self, names: Sequence[str], columns: Sequence[ResultColumn]) -> native.Action:
-        targets = [self._resolve_target(("", name)) for name in names]
-        documents = _list_documents(columns, [kind for _, kind in targets])
-        return {"Into": [(number, is_json) for (number, _), is_json in zip(targets, documents, strict=True)]}
+        require(len(columns) == len(names), PythonReason.ERROR_OR_WARNING)
+        local_targets = []
+        user_targets = []
+        for at, (name, column) in enumerate(zip(names, columns, strict=True)):
+            if name.startswith("@"):
+                user_targets.append((at, describe_user_target(name[1:].strip("`"), column)))
+            else:
+                number, kind = self._resolve_target(("", name))
+                local_targets.append((at, (number, _list_documents([column], [kind])[0])))
+        return {"Into": native.RowTargets(local_targets, user_targets)}
 
     async def _compile_sql(self, task: Sql) -> ProgramStep:
         statement = task.statement
         if is_stored_call(statement, self._ctx.database):
             return await self._compile_call(statement)
+        if found := _USER_ASSIGNMENT.fullmatch(statement.text):
+            return await self._compile_user_assignment(found["name"].lower(), found["source"])
         if statement.type not in PARAMETERIZED_STATEMENTS:
             if (control := _CONTROLS.get(str(classify_native(statement)))) is None:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
             return _make_step(control)
-        require(not any(name.startswith("@") for name in task.into), PythonReason.SESSION_STATE)
-        part, columns, program = await self._plan(inline_in_write(statement, self._account))
+        if any(name.startswith("@") for name in task.into):
+            require_fixed_scale(statement.tokens, self._variables)
+        part, columns, program = await self._plan(statement)
         if task.into or not columns:
             return _make_step(self._describe_into(task.into, columns) if task.into else "Write", part)
         self.kind = "result"
@@ -195,7 +239,8 @@ class StepCompiler:
         typed = VariableScope(self._mark, self._variables.rows is not None).try_bind_parameters(statement)
         if typed is None:
             raise NotNativeError(PythonReason.DATA_TYPE)
-        cached, params = await planning.plan_any(ctx, typed)
+        reads = self._add_user_variables(statement)
+        cached, params = await planning.plan_any(ctx, replace(typed, typed_variables=reads))
         require(not cached.dependencies.uses_temporary, PythonReason.SESSION_STATE)
         self._compiled.dependencies.include(cached.dependencies)
         plan, numbers = cached.plan, [one.number if isinstance(one, _Variable) else None for one in params]
@@ -217,7 +262,8 @@ class StepCompiler:
         if cached.headings:
             columns = name_columns(columns, cached.headings, constants, literal_texts(typed))
         limits = [number for kind, number in marked if kind == "i"]
-        return _Planned(StepPart(command.native, numbers, constants, limits), columns, _get_program(plan))
+        part = StepPart(command.native, numbers, constants, ctx.describe_scope(reads), limits)
+        return _Planned(part, columns, _get_program(plan))
 
 
 def _make_step(action: native.Action, *parts: StepPart) -> ProgramStep:

@@ -75,13 +75,8 @@ def _current_role(plan_ctx: PlanContext) -> Callable[[SessionContext], Value]:
 
 _system_string = partial(_session_value, t=types.STRING, system=True)
 _system_string("database", "schema", reader=_session(lambda ctx: ctx.database or None))
-_system_string(
-    "user",
-    "session_user",
-    "system_user",
-    reader=_session(lambda ctx: f"{ctx.client.login_user or ctx.user.user}@{ctx.client.login_host or 'localhost'}"),
-)
-_system_string("current_user", reader=_session(lambda ctx: f"{ctx.user.user}@{ctx.user.host}"))
+_system_string("user", "session_user", "system_user", reader=_session(lambda ctx: ctx.session_user))
+_system_string("current_user", reader=_session(lambda ctx: ctx.current_user))
 _system_string("version", reader=_variable("version"))
 _session_value("aurora_version", t=types.STRING, reader=_variable("aurora_version"))
 _session_value("current_role", t=types.STRING, reader=_current_role)

@@ -90,6 +90,7 @@ class Statement:
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
         written: the text of a stored program's definition as MySQL keeps it, or '' if that is `text`.
         into: the variables to which a stored program assigns this query's row. Its INTO clause has been removed.
+        typed_variables: the user variables whose current types the caller checks before each use of the plan.
     """
 
     text: str
@@ -108,6 +109,7 @@ class Statement:
     numeric_placeholders: frozenset[int] = frozenset()
     written: str = field(default="", kw_only=True)
     into: tuple[str, ...] = field(default=(), kw_only=True)
+    typed_variables: frozenset[str] = field(default=frozenset(), kw_only=True)
 
     @property
     def length(self) -> int:

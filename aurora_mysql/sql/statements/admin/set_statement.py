@@ -20,6 +20,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
+from aurora_mysql.sql.context.user_variables import is_native_name
 from aurora_mysql.sql.context.variable_rules import is_in_transaction
 from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
 from aurora_mysql.sql.parse.portability.extensions import extension
@@ -76,6 +77,12 @@ class SetPlan:
     def __init__(self, services: InstanceServices, settings: Sequence[_Assignment]) -> None:
         self._services, self._settings = services, settings
         self.cacheable = not any(setting.text for setting in settings)
+
+    def list_literal_targets(self) -> list[str]:
+        """Return the user variables if the statement only assigns a literal to each, without a warning."""
+        names = [one.name for one in self._settings if one.kind == "user" and one.param_index is not None]
+        is_plain = all(_is_legal_name(name) and is_native_name(name) for name in names)
+        return names if is_plain and len(names) == len(self._settings) else []
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Evaluate and check all values, then assign them from left to right. The steps that can fail come first."""
@@ -164,7 +171,7 @@ class SetPlan:
         if sets_collation and (message := describe_replacement(str(value))):
             ctx.warn("Warning", ER.UNKNOWN_COLLATION, message)
         if setting.kind == "user":
-            if len(setting.name) > _MAX_NAME_CHARS or setting.name.endswith(" "):
+            if not _is_legal_name(setting.name):
                 ctx.warn("Warning", *extension(ER.ILLEGAL_USER_VAR, "This name of a user variable"))
             ctx.user_variables[setting.name] = value
         elif setting.kind == "names":
@@ -220,6 +227,10 @@ def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.params = params
     return SetPlan(plan_ctx.services, settings)
+
+
+def _is_legal_name(name: str) -> bool:
+    return len(name) <= _MAX_NAME_CHARS and not name.endswith(" ")
 
 
 def _make_assignment(kind: str, name: str, text: str, params: list[Value]) -> _Assignment:

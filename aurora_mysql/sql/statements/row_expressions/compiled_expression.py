@@ -80,7 +80,8 @@ def try_compile_expression(
 ) -> CompiledExpression | None:
     """Compile `node` over a stored row of `table`. A TIMESTAMP result is in the session's time zone.
 
-    Return None if only a query can evaluate it, which also reports its errors: it reads a table or a user variable.
+    Return None if only a query can evaluate it, which also reports its errors: it reads a table, or a user variable
+    whose type the plan must not depend on.
     An expression that `is_local` to a stored program has no table, so aurora_memory_plans doesn't apply to it.
     """
     nodes = list_nodes(node)
@@ -90,7 +91,8 @@ def try_compile_expression(
     has_list |= any(REPETITION in part.meta for part in nodes)  # a query sorts the units once for all rows
     is_allowed = is_local or plan_ctx.uses_row_store or isinstance(node, exp.Column | exp.Literal)
     is_allowed |= target_of(node) == INSTANT  # A query would get the column as a local time.
-    if has_list or not is_allowed or any(isinstance(part, exp.Query | exp.Parameter) for part in nodes):
+    is_allowed &= all(part.name.lower() in plan_ctx.typed_variables for part in nodes if type(part) is exp.Parameter)
+    if has_list or not is_allowed or any(isinstance(part, exp.Query) for part in nodes):
         return None
     own = replace(plan_ctx, sql_text="", pinned_params=set(), sized_params=set(), inlined_params=None, headings={})
     own.stores_values = True

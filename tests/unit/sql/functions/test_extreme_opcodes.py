@@ -51,6 +51,9 @@ OPTIONS = {
 }
 #: These have a value only within a session.
 SESSION_OPCODES = {"session.found_rows", "session.last_insert_id", "session.row_count"}
+SESSION_OPCODES |= {
+    f"session.{name}" for name in ("connection_id", "current_user", "database", "user", "user_variable")
+}
 
 
 def make_point(x, y, srid=0):

@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from itertools import count
 
-import pymysql
 import pytest
 from pymysql.constants.SERVER_STATUS import SERVER_STATUS_IN_TRANS
 
@@ -13,7 +12,7 @@ from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.executor.executor import Executor
 from tests.support.cluster import wait_for
 from tests.support.local_server import query, run_local_server
-from tests.support.native_server import count_native, list_waiters, use_core_at_once
+from tests.support.native_server import Client, count_native, list_waiters, use_core_at_once
 
 AUDIT = "CREATE TRIGGER audit AFTER UPDATE ON items FOR EACH ROW INSERT INTO log (n) VALUES (NEW.n)"
 NOTE = "CREATE FUNCTION note(a INT) RETURNS INT BEGIN INSERT INTO log (n) VALUES (a); RETURN a + 1; END"
@@ -25,32 +24,6 @@ _databases = count()
 def server(tmp_path_factory):
     with run_local_server(tmp_path_factory.mktemp("programs")) as running:
         yield running
-
-
-class Client:
-    def __init__(self, server, database):
-        self.server, self.database, self.connection = server, database, server.connect(database=database)
-
-    def __call__(self, *statements):
-        return [query(self.connection, sql) for sql in statements][-1]
-
-    def run_natively(self, sql):
-        """Repeat a statement until the core runs it, and return that execution's result sets."""
-        for _ in range(12):
-            before = count_native(self.server)
-            with self.connection.cursor() as cursor:
-                cursor.execute(sql)
-                results = [list(cursor)]
-                while cursor.nextset():
-                    results.append(list(cursor))
-            if count_native(self.server) > before:
-                return results
-        raise AssertionError(f"{sql} stays in Python")
-
-    def fail(self, sql):
-        with pytest.raises(pymysql.MySQLError) as caught:
-            self(sql)
-        return caught.value.args[0]
 
 
 @pytest.fixture

@@ -10,9 +10,12 @@ use super::routine::{append_computed, call_procedure, list_arguments};
 use super::{complete, find_rows, to_input, with_arena};
 use crate::collation::has_only_bytes_up_to;
 use crate::context::panics::contain;
+use crate::context::session_values::Name;
 use crate::context::{Attempt, Declined, Outcome, Written, require};
+use crate::exec::functions::Function;
 use crate::exec::machine::Program;
 use crate::exec::output::Output;
+use crate::exec::plan::Instruction;
 use crate::transaction::MAX_ENDED_ROWS;
 use crate::transaction::context::Context;
 use crate::values::{Kind, Row, Value};
@@ -39,6 +42,8 @@ enum Action {
     Insert,
     Update,
     Delete,
+    /// Assigns each literal to a user variable.
+    Set(Vec<Name>),
     /// A stored program takes the rows.
     Fetch,
     /// Each argument is a literal and whether it is negated.
@@ -85,6 +90,11 @@ impl Command {
         !self.writes.is_empty() || self.program.as_ref().is_some_and(|program| !program.code.tables.is_empty())
     }
 
+    pub fn reads_session(&self) -> bool {
+        let mut instructions = self.program.iter().flat_map(|program| &program.code.instructions);
+        instructions.any(|one| matches!(one, Instruction::Call { function: Function::Session(_), .. }))
+    }
+
     pub fn calls_python(&self) -> bool {
         self.program
             .iter()
@@ -121,6 +131,11 @@ impl Command {
         let Description { action, max_byte, warnings, .. } = &self.description;
         if let Action::Insert = action {
             return self.insert(context, arena, literals).map(Outcome::Written);
+        }
+        if let Action::Set(names) = action {
+            let session = context.session.ok_or(Declined::SessionState)?;
+            names.iter().zip(literals).try_for_each(|(name, &value)| session.assign(name, value, None))?;
+            return Ok(Written::default().into());
         }
         let state = find_rows(self.program.as_deref().ok_or(Declined::NotCompiled)?, context, arena, literals)?;
         let rows = state.get_result();

@@ -1,6 +1,7 @@
 //! What a running statement knows about its session, and how it ends.
 
 pub mod panics;
+pub mod session_values;
 
 use std::any::Any;
 use std::sync::Arc;

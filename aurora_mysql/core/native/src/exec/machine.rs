@@ -268,6 +268,7 @@ impl<'a> Execution<'a, '_> {
         let code = &program.code;
         let SessionFlags { max_string_bytes, results, .. } = self.flags;
         let environment = Environment { arena, zone: &program.zone, max_string_bytes, results };
+        let session = self.context.and_then(|context| context.session.as_ref());
         loop {
             let state = &mut *self.state;
             state.charge(1)?;
@@ -291,7 +292,7 @@ impl<'a> Execution<'a, '_> {
                     state.charge(CALL_WORK + arguments.iter().map(Value::count_bytes).sum::<usize>() / 4)?;
                     let compute = || {
                         inject("a function", arguments);
-                        function.call(arguments, &environment)
+                        function.call(arguments, &environment, session)
                     };
                     let Some(result) = contain(compute)? else {
                         let call = fallback.as_ref().ok_or(Declined::Value)?;

@@ -24,7 +24,11 @@ fn parse_functions<const N: usize>(theme: &str, names: [Json; N]) -> [Function; 
 fn call(function: Function, arguments: &[Value]) -> Option<Vec<u8>> {
     let (arena, zone) = (&Bump::new(), &Zone::Fixed { offset_s: 0 });
     let environment = Environment { arena, zone, max_string_bytes: 1 << 16, results: Default::default() };
-    if let Text(data) | Bytes(data) = function.call(arguments, &environment)? { Some(data.to_vec()) } else { None }
+    if let Text(data) | Bytes(data) = function.call(arguments, &environment, None)? {
+        Some(data.to_vec())
+    } else {
+        None
+    }
 }
 
 #[test]

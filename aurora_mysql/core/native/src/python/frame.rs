@@ -88,7 +88,7 @@ impl Frame {
             return Err(PyValueError::new_err("the routine has another body"));
         }
         let (row_count, found_rows, last_insert_id) = results;
-        let ((locks, mut flags), work) = (options.unpack(), Cell::new(0));
+        let ((locks, mut flags, values), work) = (options.unpack(), Cell::new(0));
         (flags.may_call_python, flags.results) = (true, SessionResults { row_count, found_rows, last_insert_id });
         // Without autocommit, the first use of a table begins a transaction, which only Python can do.
         flags.has_old_catalog = matches!(scope, Scope::Without(_, false));
@@ -96,7 +96,7 @@ impl Frame {
             Scope::Open(transaction) => transaction.handle.clone(),
             Scope::Without(isolation, _) => self.begin_read_only(isolation)?,
         };
-        let context = Context::new(&self.core.shared, &handle, flags, None).for_program(flags);
+        let context = Context::new(&self.core.shared, &handle, flags, None).for_program(flags, &values);
         let mut session = Session::new(flags, &work, locks, self.is_nested);
         session.diagnostics = std::mem::take(&mut self.diagnostics);
         let (stop, _) = without_waiting(|| {

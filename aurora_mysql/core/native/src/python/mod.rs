@@ -25,6 +25,7 @@ mod row_spool;
 mod rows;
 mod session;
 mod session_state;
+mod session_values;
 mod statement;
 mod store;
 mod text_rows;
@@ -93,6 +94,7 @@ mod _native {
         rows::{Projection, Rows},
         session::Session,
         session_state::SessionState,
+        session_values::SessionValues,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, Records, SavedTable, Store, Table},
         text_rows::TextRows,

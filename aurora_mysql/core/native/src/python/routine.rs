@@ -8,10 +8,11 @@ use serde::de::DeserializeOwned;
 
 use super::convert::encode_row;
 use super::plan::{Plan, parse_zone, to_value_error};
+use super::session_values::{ScopeFields, SessionValues};
 use crate::command::routine::code::Code;
 use crate::command::routine::links::{self, Link};
 use crate::command::routine::step::{self, Part, Step};
-use crate::context::SessionFlags;
+use crate::context::{SessionFlags, session_values};
 use crate::transaction::programs::{AssistedLinks, ReadLocks};
 
 fn parse<T: DeserializeOwned>(json: &str) -> PyResult<T> {
@@ -20,14 +21,14 @@ fn parse<T: DeserializeOwned>(json: &str) -> PyResult<T> {
 
 /// The fields of `ProgramOptions` in `core/types.py`.
 #[derive(FromPyObject)]
-pub struct Options(usize, bool, bool, Option<i64>, usize);
+pub struct Options(usize, bool, bool, Option<i64>, usize, Py<SessionValues>);
 
 impl Options {
-    pub fn unpack(self) -> (ReadLocks, SessionFlags) {
-        let Self(locks, counts_found_rows, checks_foreign_keys, clock_us, max_string_bytes) = self;
+    pub fn unpack(self) -> (ReadLocks, SessionFlags, Arc<session_values::SessionValues>) {
+        let Self(locks, counts_found_rows, checks_foreign_keys, clock_us, max_string_bytes, values) = self;
         let flags =
             SessionFlags { counts_found_rows, checks_foreign_keys, clock_us, max_string_bytes, ..Default::default() };
-        (ReadLocks::CASES[locks], SessionFlags { uses_real_time: true, ..flags })
+        (ReadLocks::CASES[locks], SessionFlags { uses_real_time: true, ..flags }, values.get().0.clone())
     }
 }
 
@@ -44,18 +45,20 @@ impl ControlFlow {
 
 /// The fields of `StepPart` in `core/types.py`.
 #[derive(FromPyObject)]
-struct PartFields<'py>(Bound<'py, Plan>, Vec<Option<usize>>, Bound<'py, PyTuple>, Vec<usize>);
+struct PartFields<'py>(Bound<'py, Plan>, Vec<Option<usize>>, Bound<'py, PyTuple>, ScopeFields, Vec<usize>);
 
 /// The fields of `ProgramStep` in `core/types.py`.
 #[derive(FromPyObject)]
 struct StepFields<'py>(String, Vec<PartFields<'py>>, Option<Bound<'py, Routine>>, Py<PyAny>);
 
-fn build_step(StepFields(action, parts, callee, columns): StepFields) -> PyResult<Box<Step>> {
-    let parts = parts.into_iter().map(|PartFields(plan, variables, constants, limits)| {
-        Ok(Part { command: plan.get().0.clone(), variables, constants: encode_row(&constants)?, limits })
+fn build_step(StepFields(action, parts, callee, columns): StepFields) -> PyResult<Step> {
+    let parts = parts.into_iter().map(|PartFields(plan, variables, constants, scope, limits)| {
+        let command = plan.get().0.clone();
+        let reads_session = command.reads_session();
+        Ok(Part { command, variables, constants: encode_row(&constants)?, limits, scope: scope.into(), reads_session })
     });
     let (parts, callee) = (parts.collect::<PyResult<_>>()?, callee.map(|it| it.get().0.clone()));
-    Ok(Box::new(Step { action: parse(&action)?, parts, callee, columns: Arc::new(columns) }))
+    Ok(Step { action: parse(&action)?, parts, callee, columns: Arc::new(columns) })
 }
 
 #[pyclass(frozen)]
@@ -70,10 +73,19 @@ impl Routine {
         Ok(Self(Arc::new(step::Routine { code, variables, zone, steps, failures: 0.into() })))
     }
 
-    fn add_step(&self, position: usize, locks: usize, step: Option<StepFields>) -> PyResult<()> {
-        let step = step.map(build_step).transpose()?;
-        self.0.steps[position][locks].get_or_init(|| step);
-        Ok(())
+    fn add_step(
+        &self,
+        position: usize,
+        locks: usize,
+        step: Option<StepFields>,
+        reads: Vec<String>,
+        values: &SessionValues,
+    ) -> PyResult<bool> {
+        Ok(self.0.steps[position][locks].add(step.map(build_step).transpose()?, &reads, &values.0))
+    }
+
+    fn find_variant(&self, position: usize, locks: usize, values: &SessionValues) -> Option<usize> {
+        self.0.steps[position][locks].find(&values.0).map(|(number, _)| number)
     }
 }
 
@@ -82,8 +94,8 @@ pub struct Links(pub Arc<links::Links>);
 
 impl Links {
     pub fn assist(&self, options: Options) -> Arc<AssistedLinks> {
-        let (locks, flags) = options.unpack();
-        Arc::new(AssistedLinks { links: self.0.clone(), flags, locks })
+        let (locks, flags, values) = options.unpack();
+        Arc::new(AssistedLinks { links: self.0.clone(), flags, values, locks })
     }
 }
 

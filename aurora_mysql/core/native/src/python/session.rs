@@ -8,6 +8,7 @@ use pyo3::types::{PyBytes, PyTuple};
 use super::convert::{duplicate_descriptor, untag};
 use super::core::Core;
 use super::session_state::{Modes, SessionState, parse_modes};
+use super::session_values::{ScopeFields, SessionValues};
 use super::statement::{PreparedText, Statement, convert_record};
 use super::tls::TlsSession;
 use super::transaction::Transaction;
@@ -71,6 +72,12 @@ impl Session {
         let old_state = runner.switch_state(state.0.clone(), is_autocommit);
         let old_client = std::mem::replace(&mut runner.client, Arc::new(client));
         drop((connection, old_state, old_client)); // The lock first, because this can run Python code.
+    }
+
+    fn set_values(&self, values: &SessionValues, scope: ScopeFields) {
+        let runner = &mut self.lock().runner;
+        runner.values = Some(values.0.clone());
+        runner.scope = scope.into();
     }
 
     #[pyo3(signature = (transaction, last_statement_id, statement_room, modes = (false, None, None), may_reset = false))]

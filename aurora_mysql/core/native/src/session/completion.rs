@@ -20,6 +20,7 @@ impl Runner {
         outcome: Outcome,
         out: &mut Vec<u8>,
     ) {
+        self.keep_assignments();
         let measurement = match outcome {
             Outcome::Rows { sent, found } => {
                 (self.effects.row_count, self.effects.found_rows) = (-1, Some(found));

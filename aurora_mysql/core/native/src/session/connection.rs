@@ -278,6 +278,10 @@ impl Connection {
             let mut transaction = handle.lock().unwrap();
             transaction.is_new &= transaction.options.is_autocommit; // A failed statement has begun its transaction.
         }
+        // As in MySQL, user variables keep their values after an error.
+        if failed.is_some() || submitted.is_some() {
+            self.runner.keep_assignments();
+        }
         self.runner.cancel(core);
         self.runner.spend_next();
         let transaction = self.runner.transaction.take();

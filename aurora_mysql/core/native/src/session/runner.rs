@@ -1,8 +1,8 @@
 //! Runs one session's commands, without any I/O.
 
 use std::cell::OnceCell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bumpalo::Bump;
@@ -19,6 +19,7 @@ use crate::base::error_numbers::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUER
 use crate::base::ids::{Lsn, SessionId};
 use crate::command::mysql::Command;
 use crate::context::panics::contain;
+use crate::context::session_values::{SessionValues, SessionView, StatementScope, UserVariables};
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::locks::{Owner, Waker};
 use crate::quarantine::{Entered, Identity};
@@ -100,6 +101,9 @@ pub struct Runner {
     pub client: Tag,
     pub state: Arc<SessionState>,
     pub settings: Settings,
+    /// `None` in a PostgreSQL session.
+    pub values: Option<Arc<SessionValues>>,
+    pub scope: StatementScope,
     pub next: NextTransaction,
     /// The running statement counts as a transaction, even with autocommit.
     pub(super) has_used_tables: bool,
@@ -135,6 +139,8 @@ impl Runner {
             client,
             settings: state.settings.clone(),
             state,
+            values: None,
+            scope: StatementScope::default(),
             next: NextTransaction::default(),
             has_used_tables: false,
             may_reset: false,
@@ -162,6 +168,8 @@ impl Runner {
             self.wait.take().map(|(Wait::Retry { statement, .. } | Wait::Commit { statement, .. })| statement);
         if resumed.is_none() {
             (self.started, self.lock_wait_s, self.page_waits) = (Instant::now(), 0.0, 0);
+        } else {
+            self.discard_assignments();
         }
         if core.statistics.executing.fetch_add(1, Relaxed) > 0 {
             core.statistics.parallel_statements.fetch_add(1, Relaxed);
@@ -184,12 +192,26 @@ impl Runner {
     /// Undoes the running command. It must not be queued for a lock, and its commit must not have been submitted.
     pub fn cancel(&mut self, core: &Core) {
         (self.wait, self.has_used_tables) = (None, false);
+        self.discard_assignments();
         let Some(mut transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) else { return };
         transaction.undo_statement(&core.shared);
         if transaction.is_new {
             drop(transaction);
             self.end_transaction(core);
         }
+    }
+
+    pub(super) fn lock_variables(&self) -> Option<MutexGuard<'_, UserVariables>> {
+        self.values.as_ref().map(|values| values.variables.lock().unwrap())
+    }
+
+    /// Keeps the user variables that the command has assigned, once it is certain that it will not run again.
+    pub(super) fn keep_assignments(&self) {
+        self.lock_variables().iter_mut().for_each(|variables| variables.keep_pending());
+    }
+
+    fn discard_assignments(&self) {
+        self.lock_variables().iter_mut().for_each(|variables| variables.discard_pending());
     }
 
     /// Ends the transaction after its commit has become visible, and appends the response.
@@ -258,6 +280,8 @@ impl Runner {
             }
             action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
+        // Only Python can report a user variable to a router.
+        require(!(self.is_routed && self.lock_variables().is_some_and(|it| it.has_pending())), Declined::NotCompiled)?;
         self.conclude(core, &statement, command, outcome, out)
     }
 
@@ -397,6 +421,7 @@ impl Runner {
         // A statement that declined after its wait would lose its place in the lock's queue.
         let may_wait = lock_timeout.is_some() && (flags.may_call_python || !plan.calls_python());
         let mut context = Context::new(&core.shared, handle, flags, may_wait.then_some(waker));
+        context.session = self.values.as_deref().map(|values| SessionView::new(values, Some(&self.scope)));
         let status = status | describe_status(context.options);
         (context.flags.status, context.flags.deprecates_eof) = (status, deprecates_eof);
         let start = out.len();

@@ -131,7 +131,7 @@ impl Runner {
     }
 
     fn reset(&mut self, core: &Core) -> Attempt<()> {
-        require(self.may_reset, Declined::NotCompiled)?;
+        require(self.may_reset && self.lock_variables().is_none_or(|it| it.is_empty()), Declined::NotCompiled)?;
         self.control_transaction(core, &Action::Rollback).map_err(|_| Declined::NotCompiled)?;
         self.prepared.close_all();
         self.next = NextTransaction::default();

@@ -15,6 +15,7 @@ use super::undo_log::WriteMark;
 use super::write_set::RowChange;
 use super::{Handle, Isolation, Options, Transaction};
 use crate::base::ids::{Lsn, TableId};
+use crate::context::session_values::{SessionValues, SessionView, StatementScope};
 use crate::context::{Attempt, Declined, SessionFlags, require};
 use crate::locks::gaps::{Insertion, KeyRange};
 use crate::locks::mode::Mode;
@@ -103,6 +104,8 @@ pub struct Context<'a> {
     /// A statement has one of these if it can invoke stored programs.
     pub caller: Option<Caller<'a>>,
     pub assisted_links: Option<&'a Mutex<Option<Arc<AssistedLinks>>>>,
+    /// `None` if the statement must ask Python for user variables, USER() and the like.
+    pub session: Option<SessionView<'a>>,
     read_lsn: Cell<Option<Lsn>>,
     /// The intention locks that the statement has taken, and whether the lock on the table covers its rows.
     intentions: RefCell<Vec<(TableId, Mode, bool)>>,
@@ -131,6 +134,7 @@ impl<'a> Context<'a> {
             keeps_tables: false,
             caller: None,
             assisted_links: None,
+            session: None,
             read_lsn,
             intentions,
             is_queued,
@@ -145,13 +149,17 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the context for a stored program that the event loop runs. Its steps never wait, and end with `settle`.
-    pub fn for_program(&self, flags: SessionFlags) -> Self {
+    pub fn for_program(&self, flags: SessionFlags, values: &'a SessionValues) -> Self {
         let read_lsn = Cell::new(self.transaction().view_lsn);
-        Self { keeps_tables: true, read_lsn, ..Self::new(self.shared, self.handle, flags, None) }
+        let session = Some(SessionView::new(values, None));
+        Self { keeps_tables: true, read_lsn, session, ..Self::new(self.shared, self.handle, flags, None) }
     }
 
     /// Completes a step that has succeeded, and undoes one that has declined.
     pub fn settle<T>(&self, outcome: Attempt<T>) -> Attempt<T> {
+        if let Some(mut variables) = self.session.map(|session| session.values.variables.lock().unwrap()) {
+            if outcome.is_ok() { variables.keep_pending() } else { variables.discard_pending() }
+        }
         let mut transaction = self.transaction();
         if outcome.is_ok() {
             transaction.complete_statement()
@@ -161,11 +169,25 @@ impl<'a> Context<'a> {
         outcome
     }
 
+    /// Returns the context for an expression of a stored program that uses no table.
+    pub fn for_expression<'b>(&'b self, scope: &'b StatementScope) -> Context<'b> {
+        let session = self.session.as_ref().map(|session| session.nest(scope));
+        Context { session, ..Context::new(self.shared, self.handle, self.flags, None) }
+    }
+
     /// Runs a statement that is undone together with this one.
-    pub fn nest<T>(&self, flags: SessionFlags, caller: Caller, may_wait: bool, run: impl FnOnce(&Context) -> T) -> T {
+    pub fn nest<T>(
+        &self,
+        flags: SessionFlags,
+        caller: Caller,
+        session: Option<SessionView>,
+        may_wait: bool,
+        run: impl FnOnce(&Context) -> T,
+    ) -> T {
         let inner = Context {
             keeps_tables: self.keeps_tables,
             caller: Some(caller),
+            session,
             read_lsn: self.read_lsn.clone(),
             ..Context::new(self.shared, self.handle, flags, self.waker.filter(|_| may_wait))
         };
@@ -246,7 +268,7 @@ impl<'a> Context<'a> {
 
     /// Returns a context for plain reads of the result of `copy_uncommitted`.
     pub fn with_uncommitted<'b>(&'b self, copy: &'b Handle) -> Context<'b> {
-        Context::new(self.shared, copy, self.flags, None)
+        Context { session: self.session, ..Context::new(self.shared, copy, self.flags, None) }
     }
 
     /// Returns the table's newest committed rows. Those that the transaction has not locked may change afterwards.

@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use super::context::Context;
 use crate::base::ids::TableId;
+use crate::context::session_values::SessionValues;
 use crate::context::{Attempt, Declined, SessionFlags};
 use crate::values::{Row, Value};
 
@@ -86,6 +87,7 @@ pub trait Programs: Send + Sync {
 pub struct AssistedLinks {
     pub links: Arc<dyn Programs>,
     pub flags: SessionFlags,
+    pub values: Arc<SessionValues>,
     pub locks: ReadLocks,
 }
 
@@ -108,7 +110,7 @@ impl Context<'_> {
         }
         let assisted = self.assisted_links.and_then(|links| links.lock().unwrap().clone()).ok_or(Declined::Program)?;
         // The catalog may have changed during a pause, so only Python may open further tables.
-        let context = self.for_program(SessionFlags { has_old_catalog: true, ..assisted.flags });
+        let context = self.for_program(SessionFlags { has_old_catalog: true, ..assisted.flags }, &assisted.values);
         let caller = Caller { links: &*assisted.links, work: &Cell::new(0), locks: assisted.locks };
         let outcome = context.settle(run(&context, caller));
         *work += caller.work.get();

@@ -68,7 +68,7 @@ pub fn append_computed<'a>(
     for (value, program) in values[literals.len()..].iter_mut().zip(expressions) {
         let mut state = State::new(program, arena, &[], Vec::new());
         (state.start_time_us, state.work) = (start_time_us, work);
-        let request = Execution { state: &mut state, flags: context.flags, context: None }.run()?;
+        let request = Execution { state: &mut state, flags: context.flags, context: Some(context) }.run()?;
         require(request.is_none(), Declined::Value)?;
         (*value, start_time_us, work) = (state.get_result()[0][0], state.start_time_us, state.work);
     }

@@ -42,7 +42,7 @@ impl Links {
         }
         let locks = find_read_locks(context, false).for_programs(context, is_write);
         let flags = SessionFlags { clock_us: read_clock(context.flags), ..context.flags };
-        context.nest(flags, Caller { links: self, work: &Cell::new(0), locks }, true, run)
+        context.nest(flags, Caller { links: self, work: &Cell::new(0), locks }, context.session, true, run)
     }
 }
 

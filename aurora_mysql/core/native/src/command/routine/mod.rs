@@ -13,6 +13,8 @@ pub mod links;
 mod results;
 mod run;
 pub mod step;
+mod user_targets;
+mod variants;
 
 pub use call::{append_computed, call_procedure, list_arguments};
 pub use run::Session;

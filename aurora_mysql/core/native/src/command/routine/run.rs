@@ -10,6 +10,7 @@ use super::code::{Condition, Operation};
 use super::frame::{Cursor, Diagnostics, Frame};
 use super::links::find_read_locks;
 use super::step::{Action, Part, Routine, Step, Target};
+use super::user_targets::UserTarget;
 use crate::command::{find_rows, with_arena};
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, require};
 use crate::exec::compaction::copy_value;
@@ -40,6 +41,9 @@ pub struct Session<'a> {
     /// After a failed lock wait, the whole statement is undone. So it may not wait where a part would have to stay.
     may_wait: bool,
 }
+
+/// The position of a column in a row, and the variable that gets it.
+type Column<T> = (usize, T);
 
 /// How a step has ended.
 enum Ending {
@@ -80,7 +84,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Runs one instruction. If that declines, only the transaction has changed.
+    /// Runs one instruction. If that declines, only the transaction and the pending user variables have changed.
     pub fn advance(&mut self, context: &Context, routine: &Routine, frame: &mut Frame) -> Attempt<()> {
         use Operation::*;
         let (code, position) = (&*routine.code, frame.position);
@@ -94,7 +98,9 @@ impl<'a> Session<'a> {
                 return require(is_handled, Declined::Program);
             }
             Run | JumpUnless(_) | Return | Open(_) | Fetch(_) => {
-                let step = routine.steps[position][self.locks as usize].get().and_then(Option::as_ref);
+                let values = context.session.ok_or(Declined::Program)?.values;
+                let step =
+                    routine.steps[position][self.locks as usize].find(values).and_then(|(_, it)| it.step.as_ref());
                 let (step, results) = (step.ok_or(Declined::Program)?, self.flags.results);
                 with_arena(|arena| self.run_step(context, routine, frame, step, arena))
                     .inspect_err(|_| self.flags.results = results)?
@@ -152,21 +158,21 @@ impl<'a> Session<'a> {
                 frame.cursors[at] = Some(cursor);
                 return Ok(Ending::Done);
             }
-            (Action::Into(targets), &Operation::Fetch(at)) => {
+            (Action::Into { locals, users }, &Operation::Fetch(at)) => {
                 let row = frame.peek_row(at, arena).ok_or(Declined::Program)?;
-                let ending = self.assign(routine, frame, targets, row, arena)?;
+                let ending = self.assign_row(context, (routine, frame), (locals, users), row, arena)?;
                 frame.cursors[at].iter_mut().for_each(Cursor::skip_row);
                 return Ok(ending);
             }
             (Action::Call { inputs, outputs }, _) => {
                 return self.call(context, (routine, frame), step, (inputs, outputs), arena);
             }
-            (Action::Into(targets), _) => {
+            (Action::Into { locals, users }, _) => {
                 return self.query(context, first?, values, arena, |session, rows| {
                     require(rows.len() <= 1, Declined::Value)?;
                     let earlier = session.diagnostics.rounded.len();
                     let ending = match rows.first() {
-                        Some(row) => session.assign(routine, frame, targets, row, arena)?,
+                        Some(row) => session.assign_row(context, (routine, frame), (locals, users), row, arena)?,
                         None => Ending::NoRow,
                     };
                     let rounded = session.diagnostics.rounded.split_off(earlier);
@@ -174,6 +180,10 @@ impl<'a> Session<'a> {
                     (session.diagnostics.rounded, session.flags.results.row_count) = (rounded, Some(rows.len() as i64));
                     Ok(ending)
                 });
+            }
+            (Action::Set(target), _) => {
+                target.assign(context, self.evaluate(context, first?, values, arena)?)?;
+                0
             }
             (Action::Send(format), _) => {
                 self.get_client()?;
@@ -192,6 +202,21 @@ impl<'a> Session<'a> {
         self.diagnostics.replace(None);
         self.flags.results.row_count = Some(row_count);
         Ok(Ending::Done)
+    }
+
+    fn assign_row(
+        &mut self,
+        context: &Context,
+        (routine, frame): (&Routine, &mut Frame),
+        (locals, users): (&[Column<Target>], &[Column<UserTarget>]),
+        row: Row,
+        arena: &Bump,
+    ) -> Attempt<Ending> {
+        require(row.len() == locals.len() + users.len(), Declined::Value)?;
+        // These come first, because only their assignments can be undone.
+        users.iter().try_for_each(|(at, target)| target.assign(context, row[*at]))?;
+        let targets = arena.alloc_slice_fill_iter(locals.iter().map(|&(_, target)| target));
+        self.assign(routine, frame, targets, arena.alloc_slice_fill_iter(locals.iter().map(|&(at, _)| row[at])), arena)
     }
 
     /// Assigns variables. Python rounds a decimal only if a handler would catch the note.
@@ -240,7 +265,8 @@ impl<'a> Session<'a> {
         if let Some(client) = self.client.as_ref().filter(|_| has_programs || part.command.uses_tables()) {
             client.require_no_pending_commit(context)?;
         }
-        context.nest(flags, Caller { links, work: self.work, locks }, self.may_wait, |inner| run(self, inner))
+        let session = context.session.as_ref().map(|session| session.nest(&part.scope));
+        context.nest(flags, Caller { links, work: self.work, locks }, session, self.may_wait, |inner| run(self, inner))
     }
 
     fn query<T>(
@@ -272,7 +298,8 @@ impl<'a> Session<'a> {
             return self.query(context, part, values, arena, |_, rows| Ok(rows.first().map_or(Value::Null, copy)));
         }
         let mut state = State::new(program, arena, values, Vec::new());
-        let outcome = Execution { state: &mut state, flags: self.flags, context: None }.run();
+        let inner = part.reads_session.then(|| context.for_expression(&part.scope));
+        let outcome = Execution { state: &mut state, flags: self.flags, context: inner.as_ref() }.run();
         self.charge(state.work);
         require(outcome?.is_none(), Declined::Value)?;
         Ok(state.get_result().first().map_or(Value::Null, |row| row[0]))

@@ -1,7 +1,7 @@
 //! A stored program as one kind of caller runs it, and its compiled steps. `sql/executor/programs/` writes the JSON.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, OnceLock};
 
 use bumpalo::Bump;
 use serde::Deserialize;
@@ -9,8 +9,11 @@ use serde::Deserialize;
 use super::code::Code;
 use super::frame::Frame;
 use super::results::ResultFormat;
+use super::user_targets::UserTarget;
+use super::variants::Variants;
 use crate::command::mysql::Command;
 use crate::context::panics::contain;
+use crate::context::session_values::StatementScope;
 use crate::context::{Attempt, Declined, Tag, require};
 use crate::values::zone::Zone;
 use crate::values::{DAY_US, Row, Value, Values, is_calendar_day};
@@ -30,8 +33,8 @@ pub struct Routine {
     pub code: Arc<Code>,
     pub variables: Vec<Variable>,
     pub zone: Zone,
-    /// The steps by position and `ReadLocks`. `None` marks one that only Python can run.
-    pub steps: Vec<[OnceLock<Option<Box<Step>>>; 3]>,
+    /// The steps by position and `ReadLocks`.
+    pub steps: Vec<[Variants; 3]>,
     /// The number of consecutive invocations that have declined after much work, or were skipped for that reason.
     pub failures: AtomicU32,
 }
@@ -44,8 +47,12 @@ pub enum Action {
     Test,
     /// Gives each target the value of an expression.
     Assign(Vec<Target>),
-    /// Assigns the row of SELECT ... INTO or FETCH.
-    Into(Vec<Target>),
+    /// Assigns the row of SELECT ... INTO or FETCH. Each column has its position, and goes to one kind of variable.
+    Into {
+        locals: Vec<(usize, Target)>,
+        users: Vec<(usize, UserTarget)>,
+    },
+    Set(UserTarget),
     /// Opens a cursor with this many columns.
     Open(usize),
     Write,
@@ -67,6 +74,9 @@ pub struct Part {
     pub constants: Vec<u8>,
     /// The variables in LIMIT, which must not be NULL or negative.
     pub limits: Vec<usize>,
+    pub scope: StatementScope,
+    /// The command's program needs the `scope`, or another value of the session.
+    pub reads_session: bool,
 }
 
 pub struct Step {

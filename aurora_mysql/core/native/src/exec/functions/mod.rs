@@ -18,6 +18,7 @@ use bumpalo::Bump;
 use serde::Deserialize;
 
 use crate::context::SessionResults;
+use crate::context::session_values::SessionView;
 use crate::values::Value;
 use crate::values::zone::Zone;
 
@@ -57,6 +58,35 @@ pub enum SessionValue {
     FoundRows,
     LastInsertId,
     RowCount,
+    ConnectionId,
+    CurrentUser,
+    Database,
+    User,
+    /// The argument is the name. The program's step has checked the type.
+    UserVariable,
+}
+
+impl SessionValue {
+    fn read<'a>(
+        self,
+        arguments: &[Value],
+        results: SessionResults,
+        session: Option<&SessionView>,
+        arena: &'a Bump,
+    ) -> Option<Value<'a>> {
+        let copy = |text: &[u8]| if text.is_empty() { Value::Null } else { Value::Text(arena.alloc_slice_copy(text)) };
+        Some(match (self, arguments) {
+            (Self::FoundRows, _) => Value::Int(results.found_rows?.into()),
+            (Self::LastInsertId, _) => Value::Int(results.last_insert_id?.into()),
+            (Self::RowCount, _) => Value::Int(results.row_count?.into()),
+            (Self::ConnectionId, _) => Value::Int(session?.values.connection_id.into()),
+            (Self::CurrentUser, _) => copy(&session?.scope?.account),
+            (Self::Database, _) => copy(&session?.scope?.database),
+            (Self::User, _) => copy(session?.values.user.as_ref()?),
+            (Self::UserVariable, [Value::Text(name)]) => session?.read(str::from_utf8(name).ok()?, arena)?,
+            (Self::UserVariable, _) => return None,
+        })
+    }
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -71,7 +101,12 @@ pub enum Logic {
 impl Function {
     /// Computes a call. Unless a function says otherwise, a NULL argument makes its result NULL.
     #[inline]
-    pub fn call<'a>(self, arguments: &[Value<'a>], environment: &Environment<'a>) -> Option<Value<'a>> {
+    pub fn call<'a>(
+        self,
+        arguments: &[Value<'a>],
+        environment: &Environment<'a>,
+        session: Option<&SessionView>,
+    ) -> Option<Value<'a>> {
         match self {
             Self::Logic(operator) => combine(operator, arguments),
             Self::String(strings::Function::ConcatWs) => strings::join(arguments, environment),
@@ -84,9 +119,7 @@ impl Function {
             Self::Json(function) => json::call(function, arguments, environment),
             Self::Spatial(function) => spatial::call(function, arguments, environment),
             Self::Postgresql(function) => postgresql::call(function, arguments, environment),
-            Self::Session(SessionValue::RowCount) => Some(Value::Int(environment.results.row_count?.into())),
-            Self::Session(SessionValue::FoundRows) => Some(Value::Int(environment.results.found_rows?.into())),
-            Self::Session(SessionValue::LastInsertId) => Some(Value::Int(environment.results.last_insert_id?.into())),
+            Self::Session(value) => value.read(arguments, environment.results, session, environment.arena),
         }
     }
 }
