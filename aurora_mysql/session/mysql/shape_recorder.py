@@ -8,10 +8,8 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from aurora_mysql.session.mysql.client import Client
-from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.shape_list import MAX_SHAPES, Sample, SessionKind, Shape, hash_pattern, hash_value
-from aurora_mysql.sql.parse.session_statements import list_session_variables
 from aurora_mysql.sql.parse.text_patterns import cut_any_length
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
 
@@ -54,8 +52,7 @@ def record_shape(
     if len(shapes.sightings) >= _MAX_SIGHTINGS:
         shapes.sightings.clear()
     shapes.sightings[seen] = b""
-    if shape_id is None and not (sighting.is_repeated or _is_replayed(sql)):
-        return
+    is_repeated = shape_id is not None or sighting.is_repeated
     if ctx.temporary.tables or client.password_expired:
         return
     if _TAKES_KEY.search(sql) or not (execution or _is_one_statement(sql, ctx.settings.backslash_escapes)):
@@ -67,17 +64,16 @@ def record_shape(
     shapes.sightings[seen] = shape_id
     pattern = hash_pattern(ctx.database, sighting.folded_sql or sql)
     now_s = shapes.clock()
-    shapes.add(Shape(shape_id, pattern, sample, now_s, now_s, generation=shapes.generation))
+    shape = Shape(shape_id, pattern, sample, now_s, now_s, generation=shapes.generation)
+    if is_repeated:
+        shapes.add(shape)
+    else:
+        shapes.add_candidate(shape)
 
 
 @lru_cache(maxsize=256)
 def _intern(session: SessionKind) -> SessionKind:
     return session
-
-
-def _is_replayed(sql: str) -> bool:
-    """Return True for a driver's query of variables, whose second execution never reaches Python."""
-    return len(sql) <= MAX_COMMAND_BYTES and list_session_variables(sql) is not None
 
 
 def _is_one_statement(sql: str, has_backslash_escapes: bool) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import math
 import time
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -24,6 +24,7 @@ MAX_UNUSED_S = 7 * 86_400
 #: A shape that is still used after this time is more than a burst, as from a test or a migration.
 RECURRING_AFTER_S = 10
 _ENTRY_BYTES = 400
+_MAX_CANDIDATE_BYTES = 4 << 20
 _MAX_UNCOUNTED_TEXTS = 512
 #: Twice as many uses rank a shape as high as a use that is this much later.
 _DOUBLING_S = 600
@@ -100,6 +101,7 @@ class ShapeList:
         revision: increases with each change that is worth storing.
         generation: increases when plans may have been discarded.
         additions: the number of shapes that have been added.
+        candidate_added_s: the time of the last call of :meth:`add_candidate`.
         sightings: by a hash of each recent command's shape, the id that it has in the list, or b"".
     """
 
@@ -113,6 +115,9 @@ class ShapeList:
         self._shapes: dict[bytes, Shape] = {}
         self._variants: dict[bytes, list[Shape]] = {}
         self._native_uses: Counter[tuple[str, str]] = Counter()
+        self.candidate_added_s = 0.0
+        self._candidates: OrderedDict[tuple[str, str], list[Shape]] = OrderedDict()
+        self._candidate_bytes = 0
 
     def __len__(self) -> int:
         return len(self._shapes)
@@ -135,11 +140,21 @@ class ShapeList:
         variants = self._variants.setdefault(shape.pattern, [])
         variants.append(shape)
         if len(variants) > MAX_VARIANTS:
-            self.remove(variants[0])
+            self.remove(min(variants, key=lambda one: one.rank))
         while len(self) > MAX_SHAPES or self.size_bytes > MAX_BYTES:
             # Removing many at once makes the sort rare.
             for lowest in sorted(self, key=lambda one: one.rank)[: len(self) // 16 + 1]:
                 self.remove(lowest)
+
+    def add_candidate(self, shape: Shape) -> None:
+        """Keep a shape that has run once, because the core may serve its second execution without Python."""
+        variants = self._candidates.setdefault((shape.sample.session.database, shape.sample.sql), [])
+        if len(variants) < MAX_VARIANTS:
+            variants.append(shape)
+            self._candidate_bytes += shape.size_bytes
+            self.candidate_added_s = self.clock()
+        while self._candidate_bytes > _MAX_CANDIDATE_BYTES:
+            self._candidate_bytes -= sum(one.size_bytes for one in self._candidates.popitem(last=False)[1])
 
     def remove(self, shape: Shape) -> None:
         if self._shapes.get(shape.id) is not shape:
@@ -162,6 +177,9 @@ class ShapeList:
 
     def add_native_uses(self, database: str, sql: str, count: int) -> None:
         """Remember executions of the core's statement for `sql`, until :meth:`count_native_uses`."""
+        for shape in self._candidates.pop((database, sql), ()):
+            self._candidate_bytes -= shape.size_bytes
+            self.add(shape)
         self._native_uses[database, sql] += count
         if len(self._native_uses) >= _MAX_UNCOUNTED_TEXTS:
             self.count_native_uses()

@@ -59,6 +59,7 @@ class PlanWarmUp:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         await self.exchange.stop()
+        await self._count_uses()
         try:
             async with asyncio.timeout(_STOP_TIMEOUT_S):
                 await self._save_if_changed()
@@ -87,6 +88,8 @@ class PlanWarmUp:
         self._shapes.remove_unused()
 
     async def _save_and_pause(self) -> None:
+        if self._shapes.clock() < self._shapes.candidate_added_s + _COUNT_INTERVAL_S:
+            self._services.native_statistics.collect()  # this lists the candidates that the core has run
         if await self._save_if_changed():
             await asyncio.sleep(self._shapes.size_bytes / _SAVED_BYTES_PER_S)
 

@@ -180,6 +180,16 @@ def test_planning_runs_and_records_nothing(old, new):
     assert query(new.admin, "SELECT IS_FREE_LOCK('planted')") == [(1,)]
 
 
+def test_a_shape_is_listed_if_only_the_core_sees_its_second_execution(old, monkeypatch):
+    monkeypatch.setattr(CacheBudget, "is_crowded", True)
+    texts = ["SELECT @@sql_mode", "SELECT v FROM t WHERE id = 1"]
+    for listed in ([], texts):
+        for sql in texts:
+            old.repeat(sql, times=1)
+        count_native(old.server)
+        assert sorted(shape.sample.sql for shape in old.shapes) == listed
+
+
 def test_single_executions_and_secrets_are_not_listed(old):
     old.repeat("SELECT v FROM t WHERE id = 1", times=1)
     old.repeat("ALTER USER app IDENTIFIED BY 'secret'")
@@ -194,6 +204,7 @@ def test_single_executions_and_secrets_are_not_listed(old):
 @pytest.mark.parametrize("change", ["REVOKE SELECT ON d.* FROM app", "DROP USER app", "DROP TABLE t"])
 def test_a_shape_that_can_no_longer_run_leaves_the_list(old, change):
     old.repeat("SELECT v FROM t WHERE id = 1", user="app")
+    count_native(old.server)
     assert len(old.shapes) == 1
     query(old.admin, change)
     old.plan()
