@@ -20,7 +20,7 @@ from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.routines.embedded_sql import find_verb
 from aurora_mysql.sql.routines.nodes import Diagnostics, Sql
-from aurora_mysql.sql.routines.program import routine_program, trigger_program
+from aurora_mysql.sql.routines.program import MAX_PARSED_PROGRAMS, routine_program, trigger_program
 
 #: The database and the name of a table, view or routine.
 ObjectName = tuple[str, str]
@@ -72,7 +72,7 @@ def walk_bodies(owner: Routine | Trigger | View, catalog: Catalog) -> Iterator[U
                 pending.append(used)
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def _scan_body(owner: Routine | Trigger | View, *, folds_names: bool) -> Usage:
     verbs = set[str]()
     assigned = set[str]()

@@ -31,7 +31,6 @@ _Operands = ParamSpec("_Operands")
 #: This bounds the time of compiling, also where subqueries are repeated within each other.
 MAX_INSTRUCTIONS = 20_000
 RESULT = BufferId(0)
-_BYTES_PER_CHAR = 4
 
 
 @dataclass(slots=True)
@@ -214,7 +213,6 @@ class Assembler:
             if "\\ud" not in text:
                 raise
             raise NeedsDuckDB from error  # a separator with bytes that are not UTF-8
-        size_bytes = _BYTES_PER_CHAR * len(text) + sum(len(one) for one in constants if isinstance(one, str | bytes))
         uses = dict(self._tables)
         for at in self.scanned_tables:
             uses[at] = replace(uses[at], is_scanned=True, scanned_instead=self._scanned_instead.get(at, ()))
@@ -226,7 +224,6 @@ class Assembler:
             tuple(uses.values()),
             tuple(self._calls),
             self.needs_python,
-            size_bytes,
             functions=functions,
             has_effects=has_effects,
         )

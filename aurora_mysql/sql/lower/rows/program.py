@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Table
@@ -68,12 +69,12 @@ class RowProgram:
     tables: tuple[TableUse, ...]
     calls: tuple[Requested, ...]
     needs_python: bool
-    size_bytes: int
     text_results: frozenset[int] = frozenset()
     is_repeatable: bool = False
     is_dump: bool = False
     functions: tuple[FunctionSite, ...] = ()
     has_effects: bool = False
 
-    def __sizeof__(self) -> int:
-        return self.size_bytes
+    @property
+    def size_bytes(self) -> int:
+        return sys.getsizeof(self.native)
