@@ -40,7 +40,7 @@ MAX_KEPT_CHARS = 256
 #: Deferred lowering runs on the event loop, so a larger tree is lowered during planning, which may use a thread.
 _MAX_DEFERRED_BYTES = 200_000
 #: The approximate sizes of the parts of a bound tree, with their row forms and access plans.
-_QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES, _OUTPUT_BYTES = 2_800, 4_000, 250, 700, 800
+_QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES, _OUTPUT_BYTES = 2_800, 4_000, 300, 700, 900
 
 
 class BoundStatement(NamedTuple):

@@ -157,8 +157,9 @@ class FoldedStatements:
             PythonReason.CLAUSE,
         )
         planning.check_privileges(ctx, cached)
-        cached.is_superseded = True
-        self._keep(self._build(ctx, statement, cached, folded, is_binary=is_binary))
+        entry = self._build(ctx, statement, cached, folded, is_binary=is_binary)
+        entry.supersede(cached, planning.memory.shared)
+        self._keep(entry)
         # The units may differ in a literal that the plan depends on.
         require((again := command.fold(self._cache)) and again.is_compiled, PythonReason.LITERAL)
 

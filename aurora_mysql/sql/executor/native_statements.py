@@ -256,7 +256,7 @@ class NativeStatements:
         if isinstance(statement, _native.Statement):
             entry.sql = source if isinstance(source, str) else None
             if known.found is not None:
-                known.found.is_superseded = True
+                entry.supersede(known.found, self._planning.memory.shared)
         self._keep(entry)
         return self.compiled.get(key, PythonReason.TOO_LARGE)
 

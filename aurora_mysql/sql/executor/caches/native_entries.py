@@ -14,10 +14,11 @@ from aurora_mysql.core import _native
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
-from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, Entry, Part
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CachedPlan, Entry, Part
 from aurora_mysql.sql.executor.caches.object_sizes import measure
 from aurora_mysql.sql.executor.caches.requirements import Requirements
 from aurora_mysql.sql.executor.caches.shared_values import SharedValues
+from aurora_mysql.sql.lower.rows.program import RowProgram
 
 #: The memory of a statement's tag and totals, apart from their texts.
 _STATISTICS_BYTES = 1000
@@ -40,10 +41,16 @@ class NativeEntry(Entry):
     remove: Callable[[Any], None]
 
     def __init__(self, size_bytes: int, requirements: Requirements, shared: SharedValues) -> None:
-        needs = shared.share(requirements.needs, tuple(map(_make_needs_key, requirements.needs)))
+        # Databases have their own privileges, but the same sets of columns, which are larger.
+        names = {one: shared.share(one) for required in requirements.needs for one in required.columns.values()}
+        compact = tuple(
+            replace(required, columns={need: names[one].value for need, one in required.columns.items()})
+            for required in requirements.needs
+        )
+        needs = shared.share(compact, tuple(map(_make_needs_key, compact)), parts=list(names.values()))
         super().__init__(ENTRY_BYTES + size_bytes + measure(requirements.dependencies))
         self.requirements = requirements._replace(needs=needs.value)
-        self.parts: tuple[Part, ...] = (needs,)
+        self.parts: tuple[Part, ...] = (needs, *names.values())
 
     def list_parts(self) -> Iterator[Part]:
         yield self.owner
@@ -84,6 +91,15 @@ class CompiledEntry(NativeEntry):
         self.sql: str | None = None
         self.text: _native.PreparedText | None = None
         self.selectors: Sequence[object] = ()
+
+    def supersede(self, cached: CachedPlan, shared: SharedValues) -> None:
+        """Take the place of the statement's plan, and charge the code of its program as a shared part."""
+        cached.is_superseded = True
+        if isinstance(program := getattr(cached.plan, "program", None), RowProgram):
+            address, code_bytes = program.native.describe_code()
+            if code_bytes < sys.getsizeof(self.statement):
+                self.size_bytes -= code_bytes
+                self.parts += (shared.share((address, code_bytes), native_bytes=code_bytes),)
 
     def take_use(self) -> bool:
         return isinstance(self.statement, _native.Statement) and self.statement.take_use()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 from weakref import WeakValueDictionary
@@ -29,10 +29,16 @@ class SharedValues:
     def __init__(self) -> None:
         self._by_hash: WeakValueDictionary[int, Shared[Any]] = WeakValueDictionary()
 
-    def share(self, value: V, key: Hashable = None) -> Shared[V]:
-        """Return the common copy of `value`. An unhashable value needs a `key`, which is equal for equal values."""
+    def share(
+        self, value: V, key: Hashable = None, *, parts: Sequence[Shared[Any]] = (), native_bytes: int = 0
+    ) -> Shared[V]:
+        """Return the common copy of `value`. An unhashable value needs a `key`, which is equal for equal values.
+
+        The size excludes the `parts` that `value` contains, and includes the `native_bytes` for which it stands.
+        """
         number = hash((type(value), value if key is None else key))
         found = self._by_hash.get(number)
         if found is None or found.value != value:
-            found = self._by_hash[number] = Shared(value, _OVERHEAD_BYTES + measure(value))
+            own_bytes = measure(value, excluded=[part.value for part in parts])
+            found = self._by_hash[number] = Shared(value, _OVERHEAD_BYTES + own_bytes + native_bytes)
         return found

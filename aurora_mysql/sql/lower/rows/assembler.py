@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import zoneinfo
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
@@ -31,6 +32,10 @@ _Operands = ParamSpec("_Operands")
 #: This bounds the time of compiling, also where subqueries are repeated within each other.
 MAX_INSTRUCTIONS = 20_000
 RESULT = BufferId(0)
+#: Code names its tables by placeholders, so that the core can share it between databases. No table has such an id.
+_FIRST_PLACEHOLDER = 1 << 62
+#: This can't match inside a JSON string, where quotes are escaped.
+_TABLE_ID = re.compile(r'"table": (\d+)')
 
 
 @dataclass(slots=True)
@@ -189,6 +194,7 @@ class Assembler:
             else:
                 emitted.append(item)
         emitted.append(instructions.HALT)
+        placeholders = dict(zip(self._tables, count(_FIRST_PLACEHOLDER)))
         code: Code = {
             "instructions": emitted,
             "labels": labels,
@@ -196,11 +202,12 @@ class Assembler:
             "cursor_count": next(self._cursors),
             "buffer_count": next(self._buffers),
             "constants": [register for register, _ in self._constants.values()],
-            "tables": list(self._tables),
+            "tables": list(placeholders.values()),
             "is_locking": self.is_locking,
             "found_rows": self.found_rows,
         }
         text, constants = json.dumps(code, check_circular=False), tuple(value for _, value in self._constants.values())
+        text = _TABLE_ID.sub(lambda found: f'"table": {placeholders.get(int(found[1]), found[1])}', text)
         try:
             native = _native.Program(
                 text,
@@ -208,6 +215,7 @@ class Assembler:
                 list(map(load_collation, self._collations)),
                 describe_zone(self._zone),
                 list(map(_bind_if_pure, self._calls)),
+                list(placeholders),
             )
         except ValueError as error:
             if "\\ud" not in text:

@@ -26,14 +26,14 @@ def fill(template: str, length: int) -> str:
 
 
 def test_growing_list_is_planned_a_few_times(server: LocalServer) -> None:
-    plans = server.services.run_inner.planning._plans
+    built = server.services.planning_counters.foreground
     with server.connect() as connection:
         query(connection, "CREATE TEMPORARY TABLE keeps_python (id INT)")
-        misses = plans.misses
+        before = built.plans
         for length in range(1, 33):
             rows = query(connection, fill("SELECT id FROM t WHERE id IN ({numbers}) LIMIT 30", length))
             assert rows == [(n,) for n in range(min(length, 30))]
-        assert plans.misses - misses == 4
+        assert built.plans - before == 4
 
 
 def test_first_and_frequent_lengths_get_their_own_plans() -> None:

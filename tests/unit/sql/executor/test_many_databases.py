@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
+import pymysql
 import pytest
 from pymysql.constants import CLIENT, COMMAND, FIELD_TYPE
 
@@ -63,7 +64,7 @@ def create_databases(server: LocalServer, count: int) -> None:
 
 
 def count_plans(server: LocalServer) -> int:
-    return server.services.run_inner.planning._plans.misses
+    return server.services.planning_counters.foreground.plans
 
 
 @pytest.mark.parametrize("is_prepared", [False, True])
@@ -107,3 +108,19 @@ def test_new_statements_evict_only_the_unused_ones(server: LocalServer, is_prepa
         server.call(memory.clear)
         assert memory.bytes == 0
         assert is_planned(0)
+
+
+def test_databases_share_code_but_not_locks_or_writes(server: LocalServer) -> None:
+    create_databases(server, 2)
+    locking = "SELECT id FROM t WHERE id >= 0 FOR UPDATE NOWAIT"
+    with server.connect(database="d0") as first, server.connect(database="d1") as second:
+        for number, connection in enumerate((first, second)):
+            query(connection, "BEGIN")
+            query(connection, "INSERT INTO t (id) VALUES (9)")
+            for _ in range(2):
+                assert query(connection, locking) == [(number,), (9,)]
+        with server.connect(database="d1") as third, pytest.raises(pymysql.MySQLError, match="NOWAIT"):
+            query(third, locking)
+    entries = server.services.run_inner.text_cache._plans.items.values()
+    programs = [entry.value.found.plan.program.native for entry in entries if entry.value.verb == "SELECT"]
+    assert len(programs) == 2 and programs[0].describe_code() == programs[1].describe_code()

@@ -61,10 +61,10 @@ fn find_rows<'a>(
 ) -> Attempt<State<'a>> {
     require(!program.should_skip(), Declined::ManyRows)?;
     let open = if program.code.is_locking { Context::read_latest } else { Context::read };
-    let uncommitted = if program.code.is_locking { None } else { context.copy_uncommitted(&program.code.tables)? };
+    let uncommitted = if program.code.is_locking { None } else { context.copy_uncommitted(&program.tables)? };
     let dirty = uncommitted.as_ref().map(|copy| context.with_uncommitted(copy));
     for pass in 0..MAX_PASSES {
-        let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
+        let snapshots = program.tables.iter().map(|&table| open(context, table).map(Some));
         let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
         context.has_new_locks.set(false);
         if !program.code.is_locking {

@@ -180,7 +180,8 @@ impl<'a> Execution<'a, '_> {
         let own_name = self.update_own_index(snapshot, index)?;
         let (own_index, work) = (own_name.as_ref().map(|name| &name[..]), &Cell::new(0));
         let transaction = self.context.map(Context::transaction);
-        let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
+        let table = self.state.program.resolve(index.table);
+        let writes = transaction.as_ref().and_then(|it| it.writes.get(table)).filter(|it| it.count_rows() > 0);
         let outcome = snapshot.store.read(&snapshot.table, index.number, snapshot.lsn, |reader| {
             read(&IndexView { reader, writes, own_index, is_equality: false, work }, self.state)
         });
@@ -276,7 +277,8 @@ impl<'a> Execution<'a, '_> {
         let Some(mut transaction) = self.context.filter(|_| index.number > 0).map(Context::transaction) else {
             return Ok(None);
         };
-        while let Some(writes) = transaction.writes.get_mut(index.table).filter(|writes| writes.count_rows() > 0) {
+        let table = self.state.program.resolve(index.table);
+        while let Some(writes) = transaction.writes.get_mut(table).filter(|writes| writes.count_rows() > 0) {
             let changes = writes.list_unindexed(&name, OWN_ROWS_PER_STEP)?;
             let (mut keys, mut work) = (Vec::with_capacity(changes.len()), 0);
             for (change, place) in changes {

@@ -188,7 +188,8 @@ impl<'a> Execution<'a, '_> {
         let (index, snapshot) = (probe.index, self.get_snapshot(probe.index)?);
         let own_index = self.update_own_index(&snapshot, index)?;
         let transaction = self.context.map(Context::transaction);
-        let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
+        let table = self.state.program.resolve(index.table);
+        let writes = transaction.as_ref().and_then(|it| it.writes.get(table)).filter(|it| it.count_rows() > 0);
         let (mut read, mut count, mut last) = (probe.range.clone(), 0, None);
         let ranges = [KeyRange::Between(read.start.clone(), read.end.clone())];
         let scan =

@@ -110,7 +110,9 @@ fn acquire(context: &Context, lock: &Locking, name: &Name, mode: Mode) -> Attemp
 impl<'a> Execution<'a, '_> {
     /// Starts a search. Returns `None` if Python must supply its rows first.
     pub fn open_locking(&mut self, search: &'a Search, lock: &'a Locking) -> Attempt<Option<LockingCursor<'a>>> {
-        let (context, table) = (self.context.ok_or(Declined::SessionState)?, search.scans[0].index.table);
+        let context = self.context.ok_or(Declined::SessionState)?;
+        let placeholder = search.scans[0].index.table;
+        let table = self.state.program.resolve(placeholder);
         let locks_gaps = context.options.isolation.locks_gaps();
         let skips_locks = self.flags.skips_locks || self.state.choices.is_dry_run();
         let mut mode = lock.mode.filter(|_| !skips_locks && (locks_gaps || lock.at_read_committed));
@@ -138,7 +140,7 @@ impl<'a> Execution<'a, '_> {
             current: None,
             gap_index: None,
         };
-        let (number, supplied) = (self.state.find_table(table)?, self.state.supplied.take());
+        let (number, supplied) = (self.state.find_table(placeholder)?, self.state.supplied.take());
         let paused = self.state.paused_union.take().filter(|it| std::ptr::eq(it.cursor.search, search));
         // As in InnoDB, the view opens only now, and so has the commits for which earlier searches have waited.
         let reads_view = lock.reads_view && !self.state.choices.is_dry_run();
@@ -244,8 +246,9 @@ impl<'a> Execution<'a, '_> {
         let (Cursor::Locking(cursor), Some(context)) = (&self.state.cursors[at], self.context) else { return Ok(true) };
         let Some((mode, row)) = cursor.mode.zip(cursor.current).filter(|_| !cursor.locks_gaps) else { return Ok(true) };
         self.state.work += LOCK_WORK;
-        let table = cursor.scan.index.table;
-        let lsn = self.state.snapshots[self.state.find_table(table)?].as_ref().map(|snapshot| snapshot.lsn);
+        let placeholder = cursor.scan.index.table;
+        let table = self.state.program.resolve(placeholder);
+        let lsn = self.state.snapshots[self.state.find_table(placeholder)?].as_ref().map(|snapshot| snapshot.lsn);
         let is_locked = acquire(context, cursor.lock, &name_row(table, &cursor.lock.key, row.key, row.data), mode);
         Ok(is_locked.inspect_err(|_| context.awaited_row_lsn.set(lsn))? && context.is_same_row(table, row.key))
     }
@@ -311,7 +314,8 @@ impl<'a> Execution<'a, '_> {
         cursor.has_found = gap.is_none();
         let (Some(mode), Some(context)) = (cursor.mode, self.context) else { return Ok(true) };
         self.state.charge(LOCK_WORK)?;
-        let (lock, name) = (cursor.lock, name_row(cursor.scan.index.table, &cursor.lock.key, row.key, row.data));
+        let table = self.state.program.resolve(cursor.scan.index.table);
+        let (lock, name) = (cursor.lock, name_row(table, &cursor.lock.key, row.key, row.data));
         // A transaction that waits for a row must not hold the gap before it, where the row's owner may still insert.
         gap.as_ref().map_or(Ok(()), |gap| self.wait_for_incoming(cursor, gap))?;
         let needs_lock = cursor.locks_gaps || !(lock.is_semi_consistent || context.is_available(&name, mode));
@@ -369,13 +373,17 @@ impl<'a> Execution<'a, '_> {
 
     fn lock_gap(&mut self, cursor: &mut LockingCursor<'a>, gap: gaps::KeyRange) -> Attempt<()> {
         let Some(context) = self.context.filter(|_| cursor.locks_gaps) else { return Ok(()) };
-        context.lock_gap(cursor.scan.index.table, &self.open_gap_index(cursor), gap.clone());
+        context.lock_gap(
+            self.state.program.resolve(cursor.scan.index.table),
+            &self.open_gap_index(cursor),
+            gap.clone(),
+        );
         self.wait_for_incoming(cursor, &gap)
     }
 
     /// Waits for a row that another transaction has brought into a gap and not committed.
     fn wait_for_incoming(&mut self, cursor: &mut LockingCursor<'a>, gap: &gaps::KeyRange) -> Attempt<()> {
-        let (lock, table) = (cursor.lock, cursor.scan.index.table);
+        let (lock, table) = (cursor.lock, self.state.program.resolve(cursor.scan.index.table));
         let (Some(mode), Some(context)) = (cursor.mode, self.context) else { return Ok(()) };
         if lock.on_conflict == OnConflict::Skip || (lock.is_semi_consistent && !cursor.locks_gaps) {
             return Ok(());

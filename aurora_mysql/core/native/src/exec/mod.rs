@@ -22,6 +22,7 @@ mod page;
 pub mod plan;
 mod program;
 pub mod ranges;
+pub mod shared_code;
 mod text_search;
 mod window;
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use super::MAX_WORK;
-use super::footprint::trim_code;
-use super::plan::{Code, Instruction, KeyPart};
+use super::plan::{Instruction, KeyPart};
+use super::shared_code::SharedCode;
+use crate::base::ids::TableId;
 use crate::collation::Collation;
 use crate::values::key::{OrderedColumn, OrderedIndex};
 use crate::values::zone::Zone;
@@ -22,7 +23,9 @@ const FUNCTION_BYTES: usize = 600;
 pub type PureFunction = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
 pub struct Program {
-    pub code: Code,
+    pub code: Arc<SharedCode>,
+    /// The ids for which the placeholders in `Code::tables` stand.
+    pub tables: Vec<TableId>,
     /// The encoded values of `Code::constants`.
     pub(super) constants: Vec<u8>,
     pub collations: Vec<Arc<Collation>>,
@@ -38,7 +41,8 @@ pub struct Program {
 
 impl Program {
     pub fn new(
-        mut code: Code,
+        code: Arc<SharedCode>,
+        tables: Vec<TableId>,
         constants: Vec<u8>,
         collations: Vec<Arc<Collation>>,
         zone: Zone,
@@ -50,8 +54,13 @@ impl Program {
             Zone::Fixed { .. } => 0,
         };
         let function_bytes = size_of_val(functions.as_slice()) + FUNCTION_BYTES * functions.iter().flatten().count();
-        let size_bytes = size_of::<Self>() + trim_code(&mut code) + constants.capacity() + zone_bytes + function_bytes;
-        Self { code, constants, collations, zone, functions, calls_python, size_bytes, overruns: 0.into() }
+        let size_bytes = size_of::<Self>() + code.size_bytes + constants.capacity() + zone_bytes + function_bytes;
+        Self { code, tables, constants, collations, zone, functions, calls_python, size_bytes, overruns: 0.into() }
+    }
+
+    /// Returns the id of a table that an `Index` names. Only the row writer's indexes have no placeholder.
+    pub fn resolve(&self, table: TableId) -> TableId {
+        self.code.tables.iter().position(|&placeholder| placeholder == table).map_or(table, |at| self.tables[at])
     }
 
     /// Returns the index that has the sort keys of these columns.

@@ -94,8 +94,8 @@ impl<'a> Execution<'a, '_> {
     fn count_table_rows(&mut self, index: &Index) -> Attempt<u64> {
         let snapshot = self.get_snapshot(index)?;
         let mut rows = self.state.require_found(snapshot.store.count_rows(&snapshot.table).map(Some))?;
-        if let Some(writes) = self.context.map(|it| it.transaction()).as_ref().and_then(|it| it.writes.get(index.table))
-        {
+        let table = self.state.program.resolve(index.table);
+        if let Some(writes) = self.context.map(|it| it.transaction()).as_ref().and_then(|it| it.writes.get(table)) {
             rows = rows.saturating_add_signed(writes.count_added_rows());
             self.state.work += writes.count_rows() / 4;
         }

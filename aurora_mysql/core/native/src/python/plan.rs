@@ -10,8 +10,10 @@ use super::collation::Collation;
 use super::convert::{encode_row, to_tuple};
 use super::routine::Links;
 use super::writer::WritePlan;
+use crate::base::ids::TableId;
 use crate::command::mysql::Command;
 use crate::exec::machine;
+use crate::exec::shared_code::SharedCode;
 use crate::values::Values;
 use crate::values::zone::Zone;
 
@@ -41,22 +43,31 @@ pub struct Program(pub Arc<machine::Program>);
 #[pymethods]
 impl Program {
     #[new]
+    #[pyo3(signature = (json, constants, collations, zone, functions, tables = Vec::new()))]
     fn new(
         json: &str,
         constants: &Bound<PyTuple>,
         collations: Vec<Bound<Collation>>,
         zone: &Bound<PyAny>,
         functions: Vec<Option<Py<PyAny>>>,
+        tables: Vec<TableId>,
     ) -> PyResult<Self> {
         let zone = parse_zone(zone)?;
-        let code = serde_json::from_str(json).map_err(to_value_error)?;
+        let code = SharedCode::parse(json).map_err(to_value_error)?;
+        if tables.len() != code.tables.len() {
+            return Err(PyValueError::new_err("each placeholder needs a table"));
+        }
         let collations = collations.iter().map(|collation| collation.get().0.clone()).collect();
         let functions = functions.into_iter().map(|function| function.map(wrap_function)).collect();
-        Ok(Self(Arc::new(machine::Program::new(code, encode_row(constants)?, collations, zone, functions))))
+        Ok(Self(Arc::new(machine::Program::new(code, tables, encode_row(constants)?, collations, zone, functions))))
     }
 
     fn __sizeof__(&self) -> usize {
         self.0.size_bytes
+    }
+
+    fn describe_code(&self) -> (usize, usize) {
+        (Arc::as_ptr(&self.0.code).addr(), self.0.code.size_bytes)
     }
 
     fn should_skip(&self) -> bool {
