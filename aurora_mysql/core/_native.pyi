@@ -481,6 +481,8 @@ class Statement:
     def __init__(
         self, action: Plan | str, tag: object, template: Template, header: tuple[bytes, int] | None, warning_count: int
     ) -> None: ...
+    def take_use(self) -> bool:
+        """Return True if the core has run the statement since the last call."""
     @staticmethod
     def for_postgresql(
         action: PostgresqlCommand | str,
@@ -497,6 +499,7 @@ class PreparedText:
     """Holds the statements that serve the executions of a prepared statement."""
 
     def add(self, statement: Statement) -> None: ...
+    def remove(self, statement: Statement) -> None: ...
     def allow_folding(self) -> None:
         """Let the folded statements of the session's cache serve the executions too."""
 
@@ -510,6 +513,11 @@ class StatementCache:
         """Answer COM_STMT_PREPARE of `sql` with `response`, under a new id and with the session's status flags."""
     def add(self, sql: str, statement: Statement) -> None:
         """Use `statement` for the texts that differ from `sql` only in literals that its template accepts."""
+    def remove(self, sql: str, statement: Statement) -> None: ...
+    def remove_variant(self, key: bytes, statement: Statement) -> None: ...
+    def remove_preparation(self, sql: str) -> None: ...
+    def take_preparation_use(self, sql: str) -> bool:
+        """Return True if the core has answered a COM_STMT_PREPARE of `sql` since the last call."""
     def add_variant(self, key: bytes, statement: Statement) -> None:
         """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
@@ -800,7 +808,7 @@ class Program:
     """Holds a program of the row executor. `native/src/exec/plan.rs` defines the JSON document.
 
     `zone` is the file of the session's time zone, or its fixed offset in seconds. `functions` has the pure function of
-    each request, which the core may call on the event loop.
+    each request, which the core may call on the event loop. `tables` has the id for each of the code's placeholders.
     """
 
     def __init__(
@@ -810,7 +818,10 @@ class Program:
         collations: Sequence[Collation],
         zone: bytes | int,
         functions: Sequence[Callable[..., object] | None],
+        tables: Sequence[int] = ...,
     ) -> None: ...
+    def describe_code(self) -> tuple[int, int]:
+        """Return the address and the bytes of the code, which programs with the same document share."""
     def should_skip(self) -> bool:
         """Return True if the recent executions have given up late, so that this one would probably do so too."""
 
