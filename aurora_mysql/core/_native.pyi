@@ -525,6 +525,9 @@ class StatementCache:
 def fold_long_statement(sql: bytes, values: _Row | None, max_byte: int) -> _LongStatement | None:
     """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`."""
 
+def unpack_units(packed: bytes) -> _Row:
+    """Return the values of all rows of an item of `LongStatement.packed`."""
+
 def read_plain_parameters(body: bytes, types: bytes) -> list[Any] | None:
     """Return the values in the bytes after the id of a COM_STMT_EXECUTE, unless some are unusual or malformed."""
 

@@ -147,6 +147,14 @@ def find(to: Register, buffer: BufferId, key: Sequence[Register], others: Sequen
     return Instruction({"Find": (to, buffer, key, others)})
 
 
+def append_by_key(buffer: BufferId, key: Sequence[Register], values: Sequence[Register]) -> Instruction:
+    return Instruction({"AppendByKey": (buffer, key, values)})
+
+
+def gather(buffer: BufferId, source: BufferId, key: Sequence[Register]) -> Instruction:
+    return Instruction({"Gather": (buffer, source, key)})
+
+
 def sort(buffer: BufferId, order: Order) -> Instruction:
     return Instruction({"Sort": (buffer, order)})
 

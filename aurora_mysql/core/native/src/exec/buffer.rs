@@ -20,6 +20,8 @@ pub struct Buffer<'a> {
     pub rows: Vec<Row<'a>>,
     /// A count or a group's number for each key.
     pub keys: HashMap<Vec<u8>, usize>,
+    /// After `append_by_key`, the positions of the rows that have each key, by the key's number.
+    pub positions: Vec<Vec<usize>>,
     /// The aggregates of all groups, and the position of the selected group's first one.
     pub accumulators: Vec<Accumulator<'a>>,
     pub selected: usize,
@@ -62,6 +64,43 @@ impl<'a> State<'a> {
         let counter = if step > 0 { Some(keys.entry(key).or_default()) } else { keys.get_mut(&key) };
         let count = counter.map_or(0, |count| std::mem::replace(count, count.saturating_add_signed(step as isize)));
         Ok(Value::Int(count as i128))
+    }
+
+    pub fn append_by_key(&mut self, buffer: BufferId, key: &[Register], values: &[Register]) -> Attempt<()> {
+        let Some(key) = self.encode_strings(key)? else { return Ok(()) };
+        self.charge(values.len())?;
+        let row = self.collect(values);
+        let Buffer { rows, keys, positions, .. } = &mut self.buffers[buffer];
+        let number = *keys.entry(key).or_insert(positions.len());
+        positions.resize_with(keys.len(), Vec::new);
+        positions[number].push(rows.len());
+        rows.push(row);
+        Ok(())
+    }
+
+    pub fn gather(&mut self, buffer: BufferId, source: BufferId, key: &[Register]) -> Attempt<()> {
+        let key = self.encode_strings(key)?;
+        let Buffer { rows, keys, positions, .. } = &self.buffers[source];
+        let found = key.and_then(|key| keys.get(&key)).map_or(&[][..], |&number| &positions[number]);
+        self.buffers[buffer].rows = found.iter().map(|&at| rows[at]).collect();
+        self.charge(self.buffers[buffer].rows.len())
+    }
+
+    /// Returns a key in which a text equals its bytes, as in a comparison, or `None` if a value is NULL.
+    fn encode_strings(&mut self, registers: &[Register]) -> Attempt<Option<Vec<u8>>> {
+        let mut key = Vec::new();
+        for &at in registers {
+            match self.registers[at] {
+                Value::Text(data) | Value::Bytes(data) => {
+                    key.extend_from_slice(&data.len().to_le_bytes());
+                    key.extend_from_slice(data);
+                }
+                Value::Null => return Ok(None),
+                _ => return Err(Declined::Value),
+            }
+        }
+        self.charge(KEY_WORK + key.len() / BYTES_PER_WORK)?;
+        Ok(Some(key))
     }
 
     /// Runs `Instruction::Find`.

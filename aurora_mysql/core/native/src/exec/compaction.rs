@@ -96,6 +96,7 @@ impl Buffer<'_> {
     fn count_bytes(&self) -> usize {
         let rows = self.rows.iter().copied().map(measure_row);
         rows.chain(self.keys.keys().map(measure_key))
+            .chain(self.positions.iter().map(|list| size_of_val(list) + size_of_val(&list[..])))
             .chain(self.accumulators.iter().map(Accumulator::count_bytes))
             .sum()
     }
@@ -104,6 +105,7 @@ impl Buffer<'_> {
         Buffer {
             rows: self.rows.into_iter().map(|row| &*copy_row(row, arena)).collect(),
             keys: self.keys,
+            positions: self.positions,
             complete_keys: self.complete_keys,
             integer_keys: self.integer_keys,
             accumulators: self.accumulators.into_iter().map(|one| one.relocate(arena)).collect(),

@@ -407,6 +407,8 @@ impl<'a> Execution<'a, '_> {
                 Find { to, buffer, key, others } => {
                     state.registers[*to] = contain(|| state.find(*buffer, key, others))??
                 }
+                AppendByKey { buffer, key, values } => state.append_by_key(*buffer, key, values)?,
+                Gather { buffer, source, key } => state.gather(*buffer, *source, key)?,
                 Sort { buffer, order } => contain(|| state.sort(*buffer, order))??,
                 Scan { cursor, buffer } => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
                 NextBuffered { cursor, values, end } => {

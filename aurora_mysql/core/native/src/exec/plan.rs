@@ -110,6 +110,10 @@ pub enum Instruction {
     /// Tests whether a row of a buffer starts with `key`, as IN does. The first such row's other values go to `others`.
     /// The buffer must not change afterwards.
     Find { to: Register, buffer: BufferId, key: Vec<Register>, others: Vec<Register> },
+    /// Appends a row that `Gather` finds by the strings of `key`. A key with NULL is never found.
+    AppendByKey { buffer: BufferId, key: Vec<Register>, values: Vec<Register> },
+    /// Fills `buffer` with the rows that were appended to `source` with this key, in their order.
+    Gather { buffer: BufferId, source: BufferId, key: Vec<Register> },
     /// Sorts a buffer stably. `order` lists columns, each with whether it is descending.
     Sort { buffer: BufferId, order: Vec<(usize, bool)> },
     /// Opens a cursor on a buffer. The cursor also sees rows that are appended later.

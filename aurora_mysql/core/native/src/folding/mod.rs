@@ -18,7 +18,7 @@ use runs::{Run, RunKind};
 /// Separates the parts of a key. It occurs in no key of a `Query`.
 const SEPARATOR: u8 = 0xfe;
 /// A sample may have this much text, apart from its literals.
-const MAX_KEY_BYTES: usize = 32 << 10;
+const MAX_KEY_BYTES: usize = 64 << 10;
 
 /// Bounds the work and the memory of folding.
 #[derive(Clone, Copy, Default)]
@@ -29,13 +29,16 @@ pub struct Limits {
     units: usize,
     /// The packed values of all runs.
     values: usize,
+    /// The branches of UNION are folded if they read information_schema, whose rows only the event loop has.
+    folds_unions: bool,
 }
 
 impl Limits {
     /// A native session would start a larger statement in vain.
-    pub const SESSION: Self = Self { written_units: MAX_ENDED_ROWS, units: 4_000, values: 60_000 };
+    pub const SESSION: Self = Self { written_units: MAX_ENDED_ROWS, units: 4_000, values: 60_000, folds_unions: false };
     /// More values would exceed the memory of an execution.
-    pub const EVENT_LOOP: Self = Self { written_units: usize::MAX, units: usize::MAX, values: 1_200_000 };
+    pub const EVENT_LOOP: Self =
+        Self { written_units: usize::MAX, units: usize::MAX, values: 1_200_000, folds_unions: true };
 }
 
 pub struct Folded<'a> {
@@ -91,6 +94,7 @@ pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, limits: Limits, a
     } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) {
         if is_one_of(verb, &["UPDATE", "DELETE"]) {
             folder.limits.units = limits.written_units;
+            folder.limits.folds_unions = false;
         }
         runs = folder.fold_runs(arena).filter(|runs| !runs.is_empty())?;
     } else {
@@ -184,6 +188,9 @@ impl<'a> Folder<'a> {
                 _ if is_one_of(token, &["FROM"]) => select_depth = select_depth.filter(|&outer| outer < depth),
                 _ if is_one_of(token, &["CASE"]) => is_in_case = true,
                 _ if is_one_of(token, &["WHEN"]) => kind = std::mem::take(&mut is_in_case).then_some(RunKind::Branches),
+                _ if is_one_of(token, &["UNION"]) && self.limits.folds_unions && select_depth.is_none() => {
+                    runs.extend(self.try_fold_union(arena));
+                }
                 _ => {}
             }
             self.has_unusual_spelling |= std::mem::take(&mut self.query.has_unusual_spelling) && select_depth.is_some();

@@ -1,4 +1,4 @@
-//! Reads a *run*: the items of IN or the branches of CASE, which are its *units*.
+//! Reads a *run*: the items of IN or the branches of CASE or UNION, which are its *units*.
 //!
 //! Units have the same form if they differ only in literals of the same type.
 
@@ -11,6 +11,8 @@ use crate::wire::literals::Query;
 
 const MAX_FORMS: usize = 32;
 const MAX_UNIT_TOKENS: usize = 200;
+const MAX_QUERY_BYTES: usize = 4096;
+const MIN_QUERIES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum RunKind {
@@ -103,6 +105,38 @@ impl<'a> Folder<'a> {
         Some(Run { starts: self.add_forms(order.iter().map(|&at| &forms[at]), separator), units, width })
     }
 
+    /// Folds the branches that follow UNION, as far as they have one form. Returns `None` without reading them.
+    pub(super) fn try_fold_union(&mut self, arena: &'a Bump) -> Option<Run<'a>> {
+        let mut shape = Query::default();
+        shape.bound = self.query.bound;
+        let (text, mut rest) = self.rest.split_at(read_catalog_query(&mut shape, self.rest)?);
+        let mut unread = shape.bound;
+        let bound = &self.query.bound[..self.query.bound.len() - unread.len()];
+        let width = shape.iter_values().len();
+        let form = Form { key: shape.key.clone(), text, bound, literal_count: width };
+        let mut units = vec![(0, &*arena.alloc_slice_fill_iter(shape.copy_values(arena)))];
+        while let Some((word, next)) = rest.split_at_checked("UNION".len())
+            && is_one_of(word, &["UNION"])
+            && let Some(length) = read_catalog_query(&mut shape, next)
+            && shape.key == form.key
+        {
+            units.push((0, &*arena.alloc_slice_fill_iter(shape.copy_values(arena))));
+            rest = &next[length..];
+            unread = shape.bound;
+            if units.len() * (width + 1) > self.limits.values {
+                self.is_too_large = true;
+                return None;
+            }
+        }
+        if units.len() < MIN_QUERIES || width == 0 {
+            return None;
+        }
+        self.limits.values -= units.len() * (width + 1);
+        self.rest = rest;
+        self.query.bound = unread;
+        Some(Run { starts: self.add_forms([&form].into_iter(), ""), units, width })
+    }
+
     /// Adds a unit of each form to the sample, and returns `Run::starts`.
     fn add_forms<'f>(&mut self, forms: impl Iterator<Item = &'f Form<'a>>, separator: &str) -> Vec<usize>
     where
@@ -120,6 +154,37 @@ impl<'a> Folder<'a> {
         }
         starts
     }
+}
+
+/// Reads a branch of UNION into `shape`, and returns its length if it is one plain SELECT from information_schema.
+fn read_catalog_query<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<usize> {
+    let mut length = 0;
+    let mut depth = 0;
+    let mut selects = 0;
+    let mut reads_catalog = false;
+    shape.clear();
+    while !matches!(text[length..], [] | [b';', ..]) {
+        let key_length = shape.key.len();
+        let token = text[length..].get(..shape.read_token(&text[length..])?)?;
+        match token {
+            _ if length > MAX_QUERY_BYTES => return None,
+            [space] if space.is_ascii_whitespace() => {}
+            _ if depth == 0 && is_one_of(token, &["UNION", ")", "ORDER", "LIMIT"]) => {
+                shape.key.truncate(key_length);
+                break;
+            }
+            b"(" => depth += 1,
+            b")" => depth -= 1,
+            [b'#' | b'@', ..] | [b'-', b'-', ..] | [b'/', b'*', ..] => return None,
+            _ if is_one_of(token, &["IN", "CASE", "UNION", "INTERSECT", "EXCEPT", "ORDER", "LIMIT"]) => return None,
+            _ if is_one_of(token, &["INTO", "FOR", "LOCK"]) => return None,
+            _ if is_one_of(token, &["SELECT"]) => selects += 1,
+            _ => reads_catalog |= is_one_of(token, &["information_schema", "`information_schema`"]),
+        }
+        length += token.len();
+    }
+    shape.key.truncate(shape.key.trim_ascii_end().len());
+    (reads_catalog && selects == 1).then_some(length)
 }
 
 /// Reads a unit into `shape`. Returns its length, and the token that ends it.

@@ -130,6 +130,11 @@ pub fn fold_long_statement<'py>(
 }
 
 #[pyfunction]
+pub fn unpack_units<'py>(py: Python<'py>, packed: &[u8]) -> PyResult<Bound<'py, PyTuple>> {
+    to_tuple(py, Values(packed))
+}
+
+#[pyfunction]
 pub fn read_plain_parameters<'py>(
     py: Python<'py>,
     body: &[u8],
