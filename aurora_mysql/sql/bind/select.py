@@ -26,9 +26,10 @@ from aurora_mysql.sql.bind.system_table_filters import push_down_names
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundQuery, BoundSelect, BoundTable, list_tables
-from aurora_mysql.sql.bound_tree.query_tree import Groups, Select
+from aurora_mysql.sql.bound_tree.query_tree import Groups, RepeatedQuery, Select
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
 from aurora_mysql.sql.parse.parentheses import conjuncts
+from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.parse.trees import list_nodes
 
 _UNSUPPORTED_CLAUSES = "laterals", "cluster", "distribute", "sort", "connect", "prewhere", "qualify", "sample", "match"
@@ -106,6 +107,8 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     if not select.is_top:
         context.plan_ctx.track_temporary(select).determined_outputs = determined_outputs
     select_shown_texts(select, node, queries.planner)
+    if REPETITION in node.meta:
+        select.row_form = RepeatedQuery(select.row_form, node.meta[REPETITION])
     return select
 
 

@@ -13,8 +13,8 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 
-#: Returns the name of a database or table for one execution, given its parameters.
-NameSource = Callable[[SessionContext, Sequence[Value]], Value]
+#: Returns names of databases or tables for one execution, given its parameters.
+NameSource = Callable[[SessionContext, Sequence[Value]], Sequence[Value]]
 #: Computes a function that may block, from its arguments.
 SessionFunction = Callable[[Engine, SessionContext, list[Value]], Awaitable[Value]]
 
@@ -26,8 +26,8 @@ class SystemTableUse:
     name: str
     #: A `SystemTable`, or a `MaterializedSubquery`, whose package is above this one.
     relation: Any
-    #: The names that the query requires, by the field of `ObjectFilter`.
-    names: dict[str, NameSource] = field(default_factory=dict)
+    #: The names of which the query requires one, by the field of `ObjectFilter`.
+    names: dict[str, list[NameSource]] = field(default_factory=dict)
     #: The columns of `SystemTable.refreshes` that the query may read.
     cached_columns: Sequence[str] = ()
     #: MySQL keeps these rows in InnoDB tables, so reading them opens the transaction's read view.

@@ -15,6 +15,7 @@ from aurora_mysql.sql.bound_tree.tree import (
     Source,
     WindowCall,
 )
+from aurora_mysql.sql.parse.samples import Repetition
 
 
 @dataclass(slots=True, eq=False)
@@ -116,6 +117,14 @@ class SetOperation(Query):
     branches: tuple[Query, ...]
     row: CurrentRow
     keys: tuple[Expr, ...]
+
+
+@dataclass(slots=True, eq=False)
+class RepeatedQuery(Query):
+    """Has the rows of a branch of UNION for each unit of a repetition."""
+
+    branch: Query
+    repetition: Repetition
 
 
 @dataclass(slots=True, eq=False)

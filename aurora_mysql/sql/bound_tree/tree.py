@@ -52,6 +52,8 @@ class PythonFunction:
     runs_query: bool = False
     #: A call is quick and doesn't use its `Run`, so the core may make it.
     is_pure: bool = False
+    #: A call returns the rows of a table of information_schema that describes the catalog.
+    reads_catalog: bool = False
     #: The core may call this stored function itself.
     stored: FunctionSite | None = None
 

@@ -94,23 +94,23 @@ Rows = Callable[["SessionContext", "InstanceServices"], list[Row]]
 
 @dataclass(frozen=True)
 class ObjectFilter:
-    """Restricts a system table scan to one database or table; None matches any. The filter is conservative: it accepts
-    names that only a collation could tell apart."""
+    """Restricts a system table scan to some databases and tables, whose names are lower-case ASCII. None matches any.
 
-    database: str | None = None
-    table: str | None = None
+    The filter is conservative: it accepts names that only a collation could tell apart.
+    """
+
+    databases: frozenset[str] | None = None
+    tables: frozenset[str] | None = None
 
     def may_match_database(self, name: str) -> bool:
-        return _may_be_equal(self.database, name)
+        return _may_contain(self.databases, name)
 
     def may_match(self, database: str, table: str) -> bool:
-        return _may_be_equal(self.database, database) and _may_be_equal(self.table, table)
+        return _may_contain(self.databases, database) and _may_contain(self.tables, table)
 
 
-def _may_be_equal(requested: str | None, name: str) -> bool:
-    if requested is None or not requested.isascii() or not name.isascii():
-        return True
-    return name.lower() == requested.rstrip(" ").lower()
+def _may_contain(requested: frozenset[str] | None, name: str) -> bool:
+    return requested is None or name.lower() in requested or not name.isascii()
 
 
 NO_FILTER = ObjectFilter()

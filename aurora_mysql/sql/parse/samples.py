@@ -11,17 +11,18 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
+from aurora_mysql.core._native import unpack_units
 from aurora_mysql.errors import StalePlanError, unsupported
 from aurora_mysql.sql.result import Value
 
 #: The meta key of the root that has its `Sample`.
 SAMPLE = "sample"
-#: The meta key of an IN or a CASE that has its `Repetition`, and of the literals within that.
+#: The meta key of an IN, a CASE or a SELECT that has its `Repetition`, and of the literals within that.
 REPETITION = "repetition"
 
 
 class Repetition(NamedTuple):
-    """The items of IN or the branches of CASE. Each of the sample's `forms` has the literals with some indexes.
+    """The items of IN, or the branches of CASE or UNION. Each of the `forms` has the literals with some indexes.
 
     The parameter `start` has the units of an execution as encoded rows: the number of a form, and the unit's literals.
     """
@@ -43,6 +44,13 @@ class Repetition(NamedTuple):
     @property
     def row_width(self) -> int:
         return 1 + max(map(len, self.forms))
+
+    def list_values(self, index: int, params: PackedParams) -> list[Value]:
+        """Return what the units have in the place of the sample's literal with this index."""
+        number = next(number for number, form in enumerate(self.forms) if index in form)
+        offset = 1 + index - self.forms[number].start
+        values = unpack_units(params[self.start])
+        return [values[at + offset] for at in range(0, len(values), self.row_width) if values[at] == number]
 
 
 class Sample(NamedTuple):
@@ -74,12 +82,21 @@ def require_unpacked(params: Sequence[Value]) -> Sequence[Value]:
     return params
 
 
+def _list_units(node: exp.Expression) -> Sequence[exp.Expression]:
+    if not isinstance(node, exp.Select):
+        return node.args.get("ifs") or node.expressions
+    branch = node.parent if isinstance(node.parent, exp.Subquery) else node
+    is_later_branch = isinstance(branch.parent, exp.Union) and branch.parent.expression is branch
+    return [node.args["where"]] if is_later_branch and node.args.get("where") else ()
+
+
 def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Expression]) -> None:
     """Mark the nodes of a sample. Raises 1235 if the parser has read a repetition differently than the core."""
     tree.meta[SAMPLE] = sample
     for repetition in sample.repetitions:
-        node = literals[repetition.start].find_ancestor(exp.In, exp.Case) if repetition.start < len(literals) else None
-        units = () if node is None else node.args.get("ifs") or node.expressions
+        is_known = repetition.start < len(literals)
+        node = literals[repetition.start].find_ancestor(exp.In, exp.Case, exp.Select) if is_known else None
+        units = () if node is None else _list_units(node)
         found = [sorted(part.meta["param"] for part in unit.walk() if "param" in part.meta) for unit in units]
         if node is None or found != list(map(list, repetition.forms)):
             raise unsupported("folding this list")

@@ -109,6 +109,8 @@ def list_parts(node: Expr | Query) -> Iterable[Expr | Query]:
             *node.where,
             *node.list_later_expressions(),
         ]
+    if isinstance(node, query_tree.RepeatedQuery):
+        return (node.branch,)
     if isinstance(node, query_tree.Recursion):
         return node.seed, *node.steps
     return node.branches if isinstance(node, query_tree.SetOperation) else ()

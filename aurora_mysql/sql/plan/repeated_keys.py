@@ -42,6 +42,12 @@ def find_repeated_keys(condition: Expr) -> RepeatedKeys | None:
 
 def match_keys(tests: Sequence[Expr], repetition: Repetition) -> RepeatedKeys | None:
     """Return the keys if the conditions of all forms are the same equalities, apart from their constants."""
+    parts = match_parts(tests)
+    return None if parts is None else RepeatedKeys(repetition, parts)
+
+
+def match_parts(tests: Sequence[Expr]) -> tuple[KeyPart, ...] | None:
+    """Return the parts of the key that all `tests` compare with constants, if they do nothing else."""
     rows, parts = [list(_split(test)) for test in tests], []
     if len(set(map(len, rows))) > 1:
         return None
@@ -53,12 +59,12 @@ def match_keys(tests: Sequence[Expr], repetition: Repetition) -> RepeatedKeys | 
         if not typed or len(equalities) < len(column) or Dependencies().find_all(values):
             return None
         subject, collation = typed[0].operands[0], typed[0].collation
-        if _varies(subject) or not all(
+        if varies(subject) or not all(
             one.collation == collation and _is_same(one.operands[0], subject) for one in typed
         ):
             return None
         parts.append(KeyPart(subject, values, collation))
-    return RepeatedKeys(repetition, tuple(parts))
+    return tuple(parts)
 
 
 def _split(test: Expr) -> Iterator[Expr]:
@@ -66,11 +72,11 @@ def _split(test: Expr) -> Iterator[Expr]:
     yield from (part for one in test.operands for part in _split(one)) if isinstance(test, tree.And) else (test,)
 
 
-def _varies(subject: Expr) -> bool:
+def varies(subject: Expr) -> bool:
     """Return True if the value may differ between the units."""
     is_volatile = isinstance(subject, tree.PythonCall) and subject.is_volatile
     return (
-        is_volatile or isinstance(subject, tree.RepeatedParameter | tree.Random) or any(map(_varies, subject.operands))
+        is_volatile or isinstance(subject, tree.RepeatedParameter | tree.Random) or any(map(varies, subject.operands))
     )
 
 

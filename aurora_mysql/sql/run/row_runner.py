@@ -39,6 +39,8 @@ _MAX_INLINE_LIST_WORK = 3_000_000
 #: Such a query returns to a worker thread after its first requests, such as that for the time, which precede the sort.
 _EARLY_REQUESTS = 16
 _SCANNED_ROW_WORK = 40
+#: DuckDB would have to load each value of information_schema again, which is worth this much work.
+_CATALOG_VALUE_WORK = 40
 #: A query whose functions change state waits until the row store has loaded tables of up to this size.
 _MAX_AWAITED_ROWS = 200_000
 
@@ -78,6 +80,10 @@ class RowRun:
                 row, self._fetched = await read_row(tx, target, arguments), self._fetched + 1
                 rows = () if row is None else duplicates_of(tx, target, arguments) or (row,)
                 self.execution.answer(rows, CALL_WORK if target.temporary else WAITING_WORK)
+            elif isinstance(target, PythonFunction) and target.reads_catalog:
+                loaded = await target.call(attempt.run)
+                self.execution.allow_list_work(WAITING_WORK + _CATALOG_VALUE_WORK * sum(map(len, loaded)))
+                self.execution.answer(loaded, CALL_WORK)
             else:
                 assert isinstance(target, PythonFunction)
                 await attempt.call(target, arguments)

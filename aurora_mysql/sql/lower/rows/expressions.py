@@ -27,6 +27,7 @@ from aurora_mysql.sql.lower.rows.single_node import lower_single_node
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
+from aurora_mysql.sql.plan.repeated_keys import KeyPart, match_parts, varies
 from aurora_mysql.sql.result import Value
 
 #: Emits the instructions that take one row of a query. It receives a function that compiles the row's values.
@@ -103,6 +104,8 @@ class ExpressionCompiler:
         if type(expr) in _LEAVES or not self.is_repeated:
             return self._compile_node(expr)
         if self.planner.dependencies.find(expr) or _is_from_literals(expr):
+            return self._compile_node(expr)
+        if self._repetition_state.literals and varies(expr):
             return self._compile_node(expr)
         self.is_repeated = False
         with self.code.once():
@@ -265,14 +268,14 @@ class ExpressionCompiler:
         build = instructions.sort_key if is_sorted else instructions.equality_key
         return self.code.compute(build, text, self.code.add_collation(collation))
 
-    def _compile_key(self, expr: Expr, collation: str | None, *, is_sorted: bool = False) -> Register:
+    def compile_key(self, expr: Expr, collation: str | None, *, is_sorted: bool = False) -> Register:
         if collation is not None:
             expr = tree.CollationKey(expr.type, (expr,), collation=collation, is_sorted=is_sorted)
         return self.compile(expr)
 
     def _compile_comparison(self, expr: tree.Comparison) -> Register:
         is_sorted = expr.operator in _ORDERED
-        left, right = (self._compile_key(side, expr.collation, is_sorted=is_sorted) for side in expr.operands)
+        left, right = (self.compile_key(side, expr.collation, is_sorted=is_sorted) for side in expr.operands)
         return self.code.compute(instructions.compare, expr.operator, left, right)
 
     def load_list(self, index: int) -> BufferId:
@@ -291,7 +294,7 @@ class ExpressionCompiler:
         if expr.repetition is not None:
             return self.repetitions.compile_test(expr, expr.repetition)
         code, (first, *items) = self.code, expr.operands
-        subject = self._compile_key(first, expr.collation)
+        subject = self.compile_key(first, expr.collation)
         kinds = {"int" if one.type.integral else one.type.kind for one in expr.operands}
         is_uniform = len(kinds) == 1 and all(isinstance(one, tree.Parameter) for one in items)
         if expr.list_index is None and not (is_uniform and len(items) > _MAX_COMPARED_ITEMS):
@@ -300,7 +303,7 @@ class ExpressionCompiler:
         with code.once():
             keys, ignored = code.make_buffer(), code.allocate()
             for item in items:
-                code.emit(instructions.count_key(ignored, keys, [self._compile_key(item, expr.collation)], 1))
+                code.emit(instructions.count_key(ignored, keys, [self.compile_key(item, expr.collation)], 1))
             if expr.list_index is not None:
                 with code.scan(self.load_list(expr.list_index), [ignored]):
                     code.emit(
@@ -319,11 +322,25 @@ class ExpressionCompiler:
         return result
 
     def _compare_item(self, subject: Register, item: Expr, collation: str | None) -> Register:
-        return self.code.compute(instructions.compare, "=", subject, self._compile_key(item, collation))
+        return self.code.compute(instructions.compare, "=", subject, self.compile_key(item, collation))
 
     def _compile_connective(self, expr: Expr) -> Register:
         conditions = (partial(self.compile, operand) for operand in expr.operands)
         return self._connect(conditions, is_and=isinstance(expr, tree.And))
+
+    def _compile_or(self, expr: tree.Or) -> Register:
+        """Compile OR. If many terms compare the same columns with strings, they are sorted once and then searched."""
+        is_long = self.is_repeated and len(expr.operands) > _MAX_COMPARED_ITEMS and not self.fallbacks
+        parts = match_parts(expr.operands) if is_long else None
+        if parts is None or not all(map(_compares_strings, parts)):
+            return self._compile_connective(expr)
+        code = self.code
+        with code.once():
+            keys = code.make_buffer()
+            for at in range(len(expr.operands)):
+                code.emit(instructions.append(keys, [self.compile_key(one.values[at], one.collation) for one in parts]))
+        subjects = [self.compile_key(one.subject, one.collation) for one in parts]
+        return code.compute(instructions.find, keys, subjects, [])
 
     def _connect(self, conditions: Iterable[Callable[[], Register]], *, is_and: bool) -> Register:
         result, opcode = self.code.make_variable(int(is_and)), opcodes.Logic.AND if is_and else opcodes.Logic.OR
@@ -395,6 +412,11 @@ def find_origin(expr: Expr) -> Expr:
     return expr
 
 
+def _compares_strings(part: KeyPart) -> bool:
+    has_literals = all(isinstance(find_origin(value), tree.Parameter) for value in part.values)
+    return has_literals and part.collation is not None and isinstance(find_origin(part.subject), tree.ColumnRef)
+
+
 def _is_from_literals(expr: Expr) -> bool:
     """Return True for a literal, or a conversion of one."""
     while isinstance(expr, tree.Cast | tree.CollationKey | tree.Relabel):
@@ -411,7 +433,8 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
         (tree.Relabel, tree.DateString, tree.BranchValue, tree.InQuery, tree.Indexable),
         lambda compiler, expr: compiler.compile(expr.operands[0]),
     ),
-    **dict.fromkeys((tree.And, tree.Or), ExpressionCompiler._compile_connective),
+    tree.And: ExpressionCompiler._compile_connective,
+    tree.Or: ExpressionCompiler._compile_or,
     tree.Constant: lambda compiler, expr: compiler.code.add_constant(expr.value),
     tree.Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index),
     tree.Random: ExpressionCompiler._compile_random,

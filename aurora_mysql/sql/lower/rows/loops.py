@@ -14,6 +14,7 @@ from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Comparison, Expr, Query
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler, find_origin
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower.rows.searches import compile_search, describe_reading
+from aurora_mysql.sql.plan.catalog_reads import HashKey, list_hash_keys
 from aurora_mysql.sql.plan.covering import (
     find_covering,
     is_anti_join,
@@ -114,11 +115,15 @@ class LoopCompiler:
         keys = [key for key in self._list_volatile_keys(loop) if key not in compiler.known]
         compiler.known.update({key: compiler.compile(key) for key in keys})
 
+        may_hash = compiler.is_repeated and loop.search is None
+        hash_keys = list(list_hash_keys(loop, compiler.planner.dependencies, compiler.merged)) if may_hash else []
+        satisfied = {key.test for key in hash_keys}
+
         def emit_rest() -> None:
             was_repeated = compiler.is_repeated
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
             with code.skippable() as end:
-                compiler.jump_unless(loop.filters, end)
+                compiler.jump_unless([one for one in loop.filters if one not in satisfied], end)
                 for key in keys:
                     compiler.known.pop(key, None)
                 if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):
@@ -146,6 +151,11 @@ class LoopCompiler:
                 code.emit(instructions.next_row(cursor, registers[0] if registers else 0, len(registers), end))
                 emit_rest()
                 code.emit(instructions.jump(start))
+        elif isinstance(loop.source, DerivedSource | SuppliedSource) and hash_keys:
+            rows = self.filled[loop.source] if loop.source in self.filled else self._fill(loop.source, loop.query)
+            registers = self._registers[loop.source]
+            with code.scan(self._find_matches(rows, registers, hash_keys), registers):
+                emit_rest()
         elif isinstance(loop.source, DerivedSource | SuppliedSource):
             number, *registers = self._registers[loop.source]
             code.emit(instructions.copy(number, code.add_constant(0)))
@@ -158,6 +168,23 @@ class LoopCompiler:
                 code.emit(instructions.jump_if("True", code.compute(instructions.compare, ">", number, earlier), start))
         else:
             raise NeedsDuckDB
+
+    def _find_matches(self, rows: BufferId, registers: list[Register], keys: Sequence[HashKey]) -> BufferId:
+        """Return a buffer with the `rows` that have the values of `keys`. Each row starts with its number."""
+        compiler = self._compiler
+        code = self._code
+        number, *columns = registers
+        with code.once():
+            hashed = code.make_buffer()
+            code.emit(instructions.copy(number, code.add_constant(0)))
+            with code.scan(rows, columns):
+                code.emit(instructions.increment(number, 1))
+                own = [compiler.compile_key(key.column, key.test.collation) for key in keys]
+                code.emit(instructions.append_by_key(hashed, own, registers))
+        wanted = [compiler.compile_key(key.value, key.test.collation) for key in keys]
+        matches = code.make_buffer()
+        code.emit(instructions.gather(matches, hashed, wanted))
+        return matches
 
     def _list_volatile_keys(self, loop: Loop) -> Iterator[Expr]:
         """Yield the values of outer rows that call a function with effects, and are compared with the loop's rows."""

@@ -11,12 +11,13 @@ from aurora_mysql.core.programs.operands import BufferId, Register
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.operators import DuckDBCall
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Recursion, Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Recursion, RepeatedQuery, Select, SetOperation
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run
 from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler
 from aurora_mysql.sql.lower.rows.blocks import BlockCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.plan.catalog_reads import can_repeat
 from aurora_mysql.sql.plan.dependencies import Input
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
@@ -46,6 +47,8 @@ def _emit_query(
         _emit_set_operation(compiler, query, consume)
     elif isinstance(query, Recursion):
         _emit_recursion(compiler, query, consume)
+    elif isinstance(query, RepeatedQuery) and can_repeat(query.branch, compiler.planner.dependencies):
+        compiler.repetitions.repeat(query.repetition, lambda: _emit_query(compiler, query.branch, consume))
     else:
         raise NeedsDuckDB
     compiler.columns, compiler.known, compiler.merged = outer

@@ -1,11 +1,11 @@
-"""Compiles the IN and the CASE of a sample, for any number of units (see `sql/parse/samples.py`).
+"""Compiles the IN, the CASE and the UNION of a sample, for any number of units (see `sql/parse/samples.py`).
 
 Units that compare one key with constants are sorted once, and then looked up. Others are tested in a loop.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
@@ -81,6 +81,13 @@ class RepetitionCompiler(NamedTuple):
                     code.emit(instructions.jump(end))
             code.emit(instructions.copy(result, compiler.compile(expr.operands[-1])))
         return result
+
+    def repeat(self, repetition: Repetition, emit_body: Callable[[], None]) -> None:
+        """Emit a loop over the units of a repetition that has one form."""
+        with self._scan(repetition) as unit:
+            for _ in self._dispatch(repetition, unit):
+                self.compiler.is_repeated = True
+                emit_body()
 
     @contextmanager
     def _scan(self, repetition: Repetition) -> Iterator[list[Register]]:

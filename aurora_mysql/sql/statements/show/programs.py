@@ -15,7 +15,7 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type, quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account, type_text
@@ -113,21 +113,25 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
     return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
 
 
-def _visible_routines(ctx: SessionContext, services: InstanceServices) -> Iterator[tuple[Routine, bool]]:
+def _visible_routines(
+    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
+) -> Iterator[tuple[Routine, bool]]:
     """Yield each routine that the session may see, and whether it may also see the body."""
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
     built_in = {("mysql", "PROCEDURE", name): routine for name, routine in RDS_PROCEDURES.items()}
     for _, routine in sorted({**catalog.routines, **built_in}.items()):
-        if visibility.can_see_routine(routine):
+        if name_filter.may_match_database(routine.database) and visibility.can_see_routine(routine):
             yield routine, visibility.can_see_routine_body(routine)
 
 
-def _visible_triggers(ctx: SessionContext, services: InstanceServices) -> Iterator[Trigger]:
+def _visible_triggers(
+    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
+) -> Iterator[Trigger]:
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
     for key in sorted(catalog.triggers_of):
-        if visibility.can_see_triggers(*key):
+        if name_filter.may_match(*key) and visibility.can_see_triggers(*key):
             yield from sorted(catalog.triggers_of[key], key=lambda t: _TRIGGER_EVENTS.index(t.event))
 
 
@@ -193,10 +197,10 @@ def _type_columns(column_type: ColumnType | None) -> tuple[str | int | None, ...
     )  # fmt: skip
 
 
-def routine_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def routine_rows(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     """Return the rows of information_schema.ROUTINES."""
     rows = []
-    for r, with_body in _visible_routines(ctx, services):
+    for r, with_body in _visible_routines(ctx, services, name_filter):
         body = shown_text(r.body) if with_body else None
         returns = parse_type(TokenCursor.from_sql(r.returns)) if r.returns else None
         c = r.creation
@@ -210,10 +214,10 @@ def routine_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return rows
 
 
-def parameter_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def parameter_rows(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     """Return the rows of information_schema.PARAMETERS. A function's return value has position 0."""
     rows: list[Row] = []
-    for r, _ in _visible_routines(ctx, services):
+    for r, _ in _visible_routines(ctx, services, name_filter):
         entries: list[tuple[int, str | None, str | None, ColumnType]] = []
         if r.returns:
             entries.append((0, None, None, parse_type(TokenCursor.from_sql(r.returns))))
@@ -227,7 +231,9 @@ def parameter_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]
     return rows
 
 
-def information_trigger_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def information_trigger_rows(
+    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
+) -> list[Row]:
     """Return the rows of information_schema.TRIGGERS."""
     return [
         (
@@ -235,7 +241,7 @@ def information_trigger_rows(ctx: SessionContext, services: InstanceServices) ->
             "ROW", t.timing, None, None, "OLD", "NEW", _trigger_datetime(t, ctx.settings.tzinfo), t.creation.sql_mode,
             t.creation.definer, *_charset_columns(t.creation),
         )
-        for t in _visible_triggers(ctx, services)
+        for t in _visible_triggers(ctx, services, name_filter)
     ]  # fmt: skip
 
 

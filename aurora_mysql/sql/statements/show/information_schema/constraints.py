@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, ForeignKey
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, ForeignKey, Table
 from aurora_mysql.catalog.shown_attributes import get_written_check
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
@@ -15,6 +15,7 @@ from aurora_mysql.sql.statements.show.create_statements import escape_expression
 from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, integer, longtext
+from aurora_mysql.util.memoize import attribute_cache
 
 
 def _key_column_usage(
@@ -66,11 +67,15 @@ def _referential_constraints(
     return rows
 
 
-def _checks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def _checks(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
+    return [row for table in visible_tables(ctx, services, name_filter) if table.checks for row in _list_checks(table)]
+
+
+@attribute_cache
+def _list_checks(table: Table) -> list[Row]:
     return [
-        ("def", t.database, c.name, escape_expression(expression_text(get_written_check(t, c))))
-        for t in visible_tables(ctx, services)
-        for c in t.checks_by_name
+        ("def", table.database, check.name, escape_expression(expression_text(get_written_check(table, check))))
+        for check in table.checks_by_name
     ]
 
 
@@ -97,6 +102,8 @@ RELATIONS: dict[str, SystemTable] = {
         _referential_constraints,
     ),
     "check_constraints": SystemTable(
-        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", ("CHECK_CLAUSE", longtext())), _checks
+        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", ("CHECK_CLAUSE", longtext())),
+        _checks,
+        _checks,
     ),
 }  # fmt: skip

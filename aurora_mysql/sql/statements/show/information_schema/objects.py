@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.histograms import read_histograms
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column, ColumnType, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
 from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.shown_attributes import has_disabled_keys
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
@@ -45,6 +45,8 @@ from aurora_mysql.util.memoize import attribute_cache
 
 SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "sys")
 ALL_PRIVILEGES = "select,insert,update,references"
+#: The position of PRIVILEGES in COLUMNS.
+_PRIVILEGES_AT = 18
 
 
 def database_names(ctx: SessionContext, services: InstanceServices) -> list[str]:
@@ -55,23 +57,33 @@ def database_names(ctx: SessionContext, services: InstanceServices) -> list[str]
     return sorted(n for n in names if visibility.can_see_database(n))
 
 
+@attribute_cache
+def group_tables(catalog: Catalog) -> dict[str, list[Table]]:
+    """Return the tables of each database, with both in the order of their names."""
+    by_database: dict[str, list[Table]] = {}
+    for key in sorted(catalog.tables):
+        by_database.setdefault(key[0], []).append(catalog.tables[key])
+    return by_database
+
+
+def _find_tables(catalog: Catalog, name_filter: ObjectFilter) -> list[list[Table]]:
+    """Return the tables that may match a filter, in order, as lists whose tables have the same database."""
+    if name_filter.tables is None:
+        return [tables for name, tables in group_tables(catalog).items() if name_filter.may_match_database(name)]
+    by_name = catalog.table_keys_by_name
+    keys = [key for name in (*name_filter.tables, None) for key in by_name.get(name, ())]
+    databases = set(filter(name_filter.may_match_database, {key[0] for key in keys}))
+    return [[catalog.tables[key]] for key in sorted([key for key in keys if key[0] in databases])]
+
+
 def visible_tables(
     ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
 ) -> Iterator[Table]:
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
-    keys: Iterable[tuple[str, str]] = catalog.tables
-    if name_filter.table is not None and name_filter.table.isascii():
-        by_name = catalog.table_keys_by_name
-        keys = [*by_name.get(name_filter.table.rstrip(" ").lower(), ()), *by_name.get(None, ())]
-    sees_all = {
-        database: visibility.can_see_table(database, "")
-        for database in {key[0] for key in keys}
-        if name_filter.may_match_database(database)
-    }
-    for key in sorted([key for key in keys if key[0] in sees_all]):
-        if sees_all[key[0]] or visibility.can_see_table(*key):
-            yield catalog.tables[key]
+    for tables in _find_tables(catalog, name_filter):
+        sees_all = visibility.can_see_table(tables[0].database, "")
+        yield from tables if sees_all else [one for one in tables if visibility.can_see_table(one.database, one.name)]
 
 
 def _schemata(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -190,16 +202,29 @@ def _column_row(database: str, table: str, position: int, c: Column, key: str, p
     )  # fmt: skip
 
 
+@attribute_cache
+def _describe_columns(table: Table) -> list[Row]:
+    return [
+        _column_row(table.database, table.name, position, column, column_key(table, column), ALL_PRIVILEGES)
+        for position, column in enumerate(table.user_columns, 1)
+    ]
+
+
+def list_column_rows(table: Table, privileges_on: Callable[[str], str]) -> list[Row]:
+    """Return the rows of COLUMNS for the columns of a table on which the session has a privilege."""
+    return [
+        row if privileges == ALL_PRIVILEGES else (*row[:_PRIVILEGES_AT], privileges, *row[_PRIVILEGES_AT + 1 :])
+        for column, row in zip(table.user_columns, _describe_columns(table), strict=True)
+        if (privileges := privileges_on(column.name))
+    ]
+
+
 def _columns(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     rows: list[Row] = []
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
     for table in visible_tables(ctx, services, name_filter):
-        privileges_on = visibility.column_privileges(table.database, table.name)
-        for position, column in enumerate(table.user_columns, 1):
-            if privileges := privileges_on(column.name):
-                key = column_key(table, column)
-                rows.append(_column_row(table.database, table.name, position, column, key, privileges))
+        rows += list_column_rows(table, visibility.column_privileges(table.database, table.name))
     for view in catalog.views.values():
         if name_filter.may_match(view.database, view.name) and visibility.can_see_table(view.database, view.name):
             privileges_on = visibility.column_privileges(view.database, view.name)
@@ -274,7 +299,7 @@ def _histograms(ctx: SessionContext, services: InstanceServices, name_filter: Ob
     ]
 
 
-def _views(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def _views(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
     return [
@@ -283,7 +308,7 @@ def _views(ctx: SessionContext, services: InstanceServices) -> list[Row]:
          v.check_option, "YES" if is_updatable(v, ctx, services) else "NO", v.definer, v.security, v.charset,
          v.collation)
         for v in catalog.views.values()
-        if visibility.can_see_table(v.database, v.name)
+        if name_filter.may_match(v.database, v.name) and visibility.can_see_table(v.database, v.name)
     ]  # fmt: skip
 
 
@@ -328,6 +353,7 @@ RELATIONS: dict[str, SystemTable] = {
                    "IS_UPDATABLE", ("DEFINER", text(288)), "SECURITY_TYPE", "CHARACTER_SET_CLIENT",
                    "COLLATION_CONNECTION"),
         _views,
+        _views,
     ),
     "routines": SystemTable(
         columns_of(
@@ -341,6 +367,7 @@ RELATIONS: dict[str, SystemTable] = {
         "CHARACTER_SET_CLIENT", "COLLATION_CONNECTION", "DATABASE_COLLATION",
         ),
         routine_rows,
+        routine_rows,
     ),
     "parameters": SystemTable(
         columns_of(
@@ -349,6 +376,7 @@ RELATIONS: dict[str, SystemTable] = {
         ("CHARACTER_OCTET_LENGTH", bigint(False)), ("NUMERIC_PRECISION", integer()), ("NUMERIC_SCALE", bigint(False)),
         ("DATETIME_PRECISION", integer()), "CHARACTER_SET_NAME", "COLLATION_NAME", "DTD_IDENTIFIER", "ROUTINE_TYPE",
         ),
+        parameter_rows,
         parameter_rows,
     ),
     "triggers": SystemTable(
@@ -360,6 +388,7 @@ RELATIONS: dict[str, SystemTable] = {
         ("CREATED", datetime_type(2)), "SQL_MODE", "DEFINER", "CHARACTER_SET_CLIENT", "COLLATION_CONNECTION",
         "DATABASE_COLLATION",
         ),
+        information_trigger_rows,
         information_trigger_rows,
     ),
     "column_statistics": SystemTable(
