@@ -179,7 +179,10 @@ fn read_catalog_query<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<usize
             _ if is_one_of(token, &["IN", "CASE", "UNION", "INTERSECT", "EXCEPT", "ORDER", "LIMIT"]) => return None,
             _ if is_one_of(token, &["INTO", "FOR", "LOCK"]) => return None,
             _ if is_one_of(token, &["SELECT"]) => selects += 1,
-            _ => reads_catalog |= is_one_of(token, &["information_schema", "`information_schema`"]),
+            _ => {
+                let mut names = token.split(|byte| b".`".contains(byte));
+                reads_catalog |= names.any(|name| is_one_of(name, &["information_schema"]));
+            }
         }
         length += token.len();
     }
