@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from operator import itemgetter
 
 import duckdb
 
@@ -24,6 +25,8 @@ from aurora_mysql.redo.record import Row
 #: DuckDB samples blocks of this many consecutive rows.
 _BLOCK_ROWS = 2048
 _QUICK_SAMPLE_ROWS, _ANALYZE_SAMPLE_ROWS = 8 * _BLOCK_ROWS, 100 * _BLOCK_ROWS
+#: Python counts this many rows in less time than DuckDB needs to plan the query that would count them.
+_MAX_FETCHED_ROWS = 1000
 #: As in InnoDB, the figures are outdated when this share of the rows has changed.
 _OUTDATED_SHARE = 0.1
 #: A statement starts no further count after the first time, and abandons its count after the second.
@@ -102,8 +105,14 @@ class Cardinalities:
         engine, changes = tx.engine, tx.engine.row_store.changes
         changed_rows, prefixes, distinct = changes.get_changed_rows(table.id), _list_prefixes(table), {}
         await engine.apply_queue.wait(changes.last_lsn(table.id), [table])
-        rows: int = (await fetch(f"SELECT count(*) FROM {table.storage_name}"))[0][0]
-        if prefixes and rows > 1:
+        parts = list(dict.fromkeys(prefix[-1] for prefix in prefixes))
+        hashes = ", ".join(_write_hash(table, part) for part in parts) or "1"
+        first = await fetch(f"SELECT {hashes} FROM {table.storage_name} LIMIT {_MAX_FETCHED_ROWS + 1}")
+        is_small = len(first) <= _MAX_FETCHED_ROWS
+        rows: int = len(first) if is_small else (await fetch(f"SELECT count(*) FROM {table.storage_name}"))[0][0]
+        if is_small:
+            distinct = {one: len(set(map(itemgetter(*map(parts.index, one)), first))) for one in prefixes}
+        elif prefixes and rows > 1:
             for number, *found in await fetch(_build_query(table, prefixes, sample_rows / rows)):
                 distinct[prefixes[number]] = _extrapolate(rows, *found)
         existing = engine.catalog.tables_by_id
@@ -129,7 +138,7 @@ def _list_prefixes(table: Table) -> list[_Prefix]:
 def _build_query(table: Table, prefixes: list[_Prefix], share: float) -> str:
     """Return a query of a `share` of the rows, for each prefix's number and the arguments of :func:`_extrapolate`."""
     names = {part: f"p{number}" for number, part in enumerate(dict.fromkeys(prefix[-1] for prefix in prefixes))}
-    values = ", ".join(f"{_write_part(table, part)} AS {name}" for part, name in names.items())
+    values = ", ".join(f"{_write_hash(table, part)} AS {name}" for part, name in names.items())
     source = table.storage_name + (f" TABLESAMPLE {share * 100:.9f}% (system, 1)" if share < 1 else "")
     sample = f"SELECT (row_number() OVER () - 1) // {_BLOCK_ROWS} AS block, {values} FROM {source}"
     counts = [
@@ -141,11 +150,13 @@ def _build_query(table: Table, prefixes: list[_Prefix], share: float) -> str:
     return f"WITH sampled AS MATERIALIZED ({sample}) {' UNION ALL '.join(counts)}"
 
 
-def _write_part(table: Table, part: IndexPart) -> str:
+def _write_hash(table: Table, part: IndexPart) -> str:
+    """Return the SQL for a number that stands for a value, and for those that its collation considers equal."""
     position = table.position[part.column.lower()]
     value = quote(table.stored_columns[position]) + (f"[1:{part.length}]" if part.length else "")
-    collation = duckdb_collation(table.columns[position].type)
-    return f"{value} COLLATE {collation}" if collation else value
+    if collation := duckdb_collation(table.columns[position].type):
+        value = f"lower(strip_accents({value}))" if "NOACCENT" in collation else f"lower({value})"
+    return f"hash({value})"
 
 
 def _extrapolate(rows: int, sampled_rows: int, values: int, rare_values: int, occurrences: int) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
@@ -13,6 +14,14 @@ from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.show.filters import WhereFilter, like_matcher
 from aurora_mysql.sql.statements.show.system_table_builders import Heading, text
+from aurora_mysql.util.memoize import bounded_cache
+
+
+@bounded_cache(calls=256, items=100_000, count_items=lambda result: sum(len(name) for name, _ in result[0]))
+def _describe_columns(headings: tuple[Heading, ...]) -> tuple[list[tuple[str, ColumnType]], list[ResultColumn]]:
+    """Return the same lists for the same headings, because the session caches their packets by identity."""
+    types = [(one, text(256)) if isinstance(one, str) else one for one in headings]
+    return types, [from_type(*column) for column in types]
 
 
 class ShowPlan:
@@ -34,8 +43,12 @@ class ShowPlan:
         self.refresh: Callable[[SessionContext, InstanceServices], Awaitable[None]] | None = None
         self._like: tuple[int, Callable[[str], bool]] | None = None
         self._where: WhereFilter | None = None
-        self._types = [(c, text(256)) if isinstance(c, str) else c for c in columns]
-        self.columns: list[ResultColumn] | None = [from_type(*column) for column in self._types]
+        self._types, described = _describe_columns(tuple(columns))
+        self.columns: list[ResultColumn] | None = described
+
+    def may_list(self, name: str) -> bool:
+        """Return False if LIKE rejects the row with this name, which then need not be built."""
+        return self._like is None or self._like[1](name)
 
     def set_like(self, column: int, matches: Callable[[str], bool]) -> None:
         self._like = column, matches

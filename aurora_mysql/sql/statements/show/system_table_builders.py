@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
+from functools import cache
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.redo.record import Row
@@ -14,18 +15,22 @@ from aurora_mysql.sql.context.session import SessionContext
 Heading = str | tuple[str, ColumnType]
 
 
+@cache
 def text(length: int = 64) -> ColumnType:
     return ColumnType("varchar", length, charset="utf8mb3", collation="utf8mb3_general_ci")
 
 
+@cache
 def longtext() -> ColumnType:
     return ColumnType("longtext", charset="utf8mb3", collation="utf8mb3_general_ci")
 
 
+@cache
 def bigint(unsigned: bool = True) -> ColumnType:
     return ColumnType("bigint", unsigned=unsigned)
 
 
+@cache
 def integer() -> ColumnType:
     return ColumnType("int")
 
@@ -34,6 +39,7 @@ def double() -> ColumnType:
     return ColumnType("double")
 
 
+@cache
 def datetime_type(scale: int = 0) -> ColumnType:
     return ColumnType("datetime", scale=scale)
 

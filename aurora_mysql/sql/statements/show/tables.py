@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import replace
+from functools import partial
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import Column, ColumnType, Table, View
-from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bare_calls import strip_view_mark
@@ -32,6 +33,7 @@ from aurora_mysql.sql.statements.show.information_schema.objects import (
     ALL_PRIVILEGES,
     SYSTEM_DATABASES,
     build_table_status,
+    group_tables,
     statistics_rows,
 )
 from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter
@@ -45,6 +47,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
 )
 from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_cardinalities
 from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
+from aurora_mysql.util.memoize import attribute_cache
 
 
 def parse_from_clause(cur: TokenCursor) -> str:
@@ -86,14 +89,14 @@ def resolve_database(plan_ctx: PlanContext, name: str, is_allowed: Callable[[str
 _DUMP_AND_CHECK_CLIENTS = frozenset(("mysqldump", "mariadb-dump", "mysqlpump", "mysqlcheck", "mariadb-check"))
 
 
-def _list_tables(plan_ctx: PlanContext, database: str) -> list[tuple[str, str]]:
+def _list_tables(plan_ctx: PlanContext, database: str, may_list: Callable[[str], bool]) -> list[tuple[str, str]]:
     catalog = plan_ctx.engine.catalog
     visibility = Visibility(catalog, plan_ctx.ctx)
     if database == "information_schema":
         return [(n, "SYSTEM VIEW") for n in plan_ctx.services.system_tables.list_names(database)]
     hidden = database in ("mysql", "sys") and plan_ctx.ctx.client.program_name in _DUMP_AND_CHECK_CLIENTS
     names = [] if hidden else [(n, "BASE TABLE") for n in plan_ctx.services.system_tables.list_names(database)]
-    names += [(t, "BASE TABLE") for d, t in catalog.tables if d == database]
+    names += [(one.name, "BASE TABLE") for one in group_tables(catalog).get(database, ()) if may_list(one.name)]
     names += [(v, "VIEW") for d, v in catalog.views if d == database]
     return sorted((name, kind) for name, kind in names if visibility.can_see_table(database, name))
 
@@ -104,10 +107,11 @@ def plan_show_tables(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> 
     columns: list[Heading] = [column_name, "Table_type"] if full else [column_name]
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        return [row if full else row[:1] for row in _list_tables(plan_ctx, database)]
+        return [row if full else row[:1] for row in _list_tables(plan_ctx, database, plan.may_list)]
 
+    plan = ShowPlan(plan_ctx.services, columns, rows)
     # The tables of information_schema can be named in any case.
-    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows), is_binary=database != "information_schema")
+    return parse_filter(cur, plan, is_binary=database != "information_schema")
 
 
 def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -117,7 +121,7 @@ def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         engine = services.engine
         sizes = TableSizes(services)
         result: list[Row] = []
-        for name, kind in _list_tables(plan_ctx, database):
+        for name, kind in _list_tables(plan_ctx, database, plan.may_list):
             table = engine.catalog.table(database, name)
             if table is None:
                 result.append((name, *[None] * 16, "VIEW" if kind == "VIEW" else ""))
@@ -132,7 +136,8 @@ def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         ("Create_time", datetime_type()), ("Update_time", datetime_type()), ("Check_time", datetime_type()),
         "Collation", ("Checksum", bigint(False)), ("Create_options", text(256)), ("Comment", text(2048)),
     ]  # fmt: skip
-    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows), is_binary=database != "information_schema")
+    plan = ShowPlan(plan_ctx.services, columns, rows)
+    return parse_filter(cur, plan, is_binary=database != "information_schema")
 
 
 def resolve_table(
@@ -274,6 +279,34 @@ def _quote_for_session(ddl: str, ctx: SessionContext) -> str:
     return quote_for_mode(ddl, ctx.settings.sql_mode, quotes_all=ctx.variables.get("sql_quote_show_create", True))
 
 
+@attribute_cache
+def _get_create_texts(table: Table) -> dict[Hashable, str]:
+    """Return a cache for the last result of SHOW CREATE TABLE, by all that it depends on besides the table."""
+    return {}
+
+
+def _show_create_table(name: tuple[str, str], ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    """Return the row of SHOW CREATE TABLE. Sessions share the plan, so this resolves the name and checks privileges."""
+    table = resolve_table(make_runtime_context(services, ctx), name, show_create="TABLE")
+    if not isinstance(table, Table):
+        raise StalePlanError
+    counter = services.engine.auto_increment.peek(table)
+    is_verbose = ctx.get_variable("show_create_table_verbosity")
+    for_mariadb = is_mariadb_dump(ctx)
+    key = counter, is_verbose, for_mariadb, ctx.settings.tzinfo, ctx.settings.sql_mode
+    texts = _get_create_texts(table)
+    if key not in texts:
+        texts.clear()
+        texts[key] = create_table_text(
+            replace(table, options={"ROW_FORMAT": "DYNAMIC", **table.options}) if is_verbose else table,
+            ctx.settings.tzinfo,
+            auto_increment=counter,
+            for_mariadb=for_mariadb,
+            is_ansi=SqlMode.ANSI in ctx.settings.sql_mode,
+        )
+    return [(table.name, _quote_for_session(texts[key], ctx))]
+
+
 def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW CREATE, with the cursor after those keywords."""
     if cur.accept_any("DATABASE", "SCHEMA"):
@@ -308,21 +341,9 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if isinstance(resolved, Table):
         if kind == "VIEW":
             raise mysql_error(ER.WRONG_OBJECT, resolved.database, resolved.name, "VIEW")
-        table = resolved
-
-        def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-            counter = services.engine.auto_increment.peek(table)
-            implied = {"ROW_FORMAT": "DYNAMIC"} if ctx.get_variable("show_create_table_verbosity") else {}
-            ddl = create_table_text(
-                replace(table, options={**implied, **table.options}),
-                ctx.settings.tzinfo,
-                auto_increment=counter,
-                for_mariadb=is_mariadb_dump(ctx),
-                is_ansi=SqlMode.ANSI in ctx.settings.sql_mode,
-            )
-            return [(table.name, _quote_for_session(ddl, ctx))]
-
-        return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], rows)
+        rows = partial(_show_create_table, target)
+        is_shared = not resolved.temporary
+        return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], rows, cacheable=is_shared)
     if isinstance(resolved, View):
         view = resolved
         columns: list[Heading] = [

@@ -210,7 +210,7 @@ def _describe_columns(table: Table) -> list[Row]:
     ]
 
 
-def list_column_rows(table: Table, privileges_on: Callable[[str], str]) -> list[Row]:
+def _list_column_rows(table: Table, privileges_on: Callable[[str], str]) -> list[Row]:
     """Return the rows of COLUMNS for the columns of a table on which the session has a privilege."""
     return [
         row if privileges == ALL_PRIVILEGES else (*row[:_PRIVILEGES_AT], privileges, *row[_PRIVILEGES_AT + 1 :])
@@ -224,7 +224,7 @@ def _columns(ctx: SessionContext, services: InstanceServices, name_filter: Objec
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
     for table in visible_tables(ctx, services, name_filter):
-        rows += list_column_rows(table, visibility.column_privileges(table.database, table.name))
+        rows += _list_column_rows(table, visibility.column_privileges(table.database, table.name))
     for view in catalog.views.values():
         if name_filter.may_match(view.database, view.name) and visibility.can_see_table(view.database, view.name):
             privileges_on = visibility.column_privileges(view.database, view.name)
