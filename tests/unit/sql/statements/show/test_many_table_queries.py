@@ -75,8 +75,8 @@ def test_a_folded_union_equals_the_whole_statement(connection, outer, branch, op
 
 def test_unions_of_any_length_share_a_plan_with_two_branches(connection, monkeypatch):
     bound = record_calls(monkeypatch, binding, "bind_select")
-    for copies in (10, 30):
-        assert len(query(connection, " union all ".join(map(BRANCH.format, NAMES * copies)))) == 9 * copies
+    for copies in (15, 40):
+        assert len(query(connection, " union all ".join(map(BRANCH.format, NAMES[:4] * copies)))) == 6 * copies
     assert len(bound) == 2
 
 

@@ -23,10 +23,13 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalServer]:
 
 def test_duckdb_gets_only_the_named_table(server: LocalServer) -> None:
     sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = '{}'"
-    with server.connect() as connection, patch.object(objects, "_column_row", wraps=objects._column_row) as make_row:
+    with (
+        server.connect() as connection,
+        patch.object(objects, "_describe_columns", wraps=objects._describe_columns) as describe,
+    ):
         query(connection, "SET aurora_memory_plans = OFF")
         assert query(connection, sql.format("t")) == [("a",), ("b",)]
-        assert make_row.call_count == 2
+        assert describe.call_count == 1
         assert query(connection, sql.format("U")) == [("d",)]
         assert query(connection, sql.format("u") + " OR column_name = 'a'") == [("a",), ("c",)]
 
@@ -60,10 +63,13 @@ def test_row_estimate_follows_writes(server: LocalServer) -> None:
 @pytest.mark.parametrize("condition", ["USING (table_name)", "ON c.table_name = x.table_name"])
 def test_a_join_passes_the_name_on(server: LocalServer, condition: str) -> None:
     tables = f"information_schema.tables x LEFT JOIN information_schema.columns c {condition}"
-    with server.connect() as connection, patch.object(objects, "_column_row", wraps=objects._column_row) as make_row:
+    with (
+        server.connect() as connection,
+        patch.object(objects, "_describe_columns", wraps=objects._describe_columns) as describe,
+    ):
         sql = f"SELECT column_name FROM {tables} WHERE x.table_name = 't' AND c.table_schema = DATABASE()"
         assert query(connection, sql) == [("a",), ("b",)]
-        assert make_row.call_count == 2
+        assert describe.call_count == 1
 
 
 def test_a_join_keeps_the_rows_of_its_outer_side(server: LocalServer) -> None:
