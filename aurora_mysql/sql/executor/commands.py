@@ -157,7 +157,9 @@ def wrap_program(program: RowProgram) -> _native.Plan:
 
 def find_max_byte(ctx: SessionContext, result_charset: str) -> int:
     """Return the greatest byte of the session's literals and results, or raise NotNativeError."""
-    charsets = result_charset, ctx.settings.character_set_connection
+    connection = ctx.settings.character_set_connection
+    # Python too reads the literals of a binary connection, which MediaWiki uses, as UTF-8 if they are valid.
+    charsets = result_charset, "utf8mb4" if connection == "binary" else connection
     require(all(one in _RESULT_CHARSETS for one in charsets), PythonReason.SESSION_STATE)
     return min(MAX_BYTES[one] for one in charsets)
 

@@ -119,3 +119,15 @@ def test_grouped_search_uses_its_own_terms(twins, key):
         for word, found in [("word14", 1), ("word15", 2), ("other", 3)]:
             sql = f"SELECT id, MATCH (s) AGAINST ('{word}') AS score FROM job GROUP BY id, {key} HAVING score > 0"
             assert [row[0] for text in (sql, in_duckdb(sql)) for row in query(session, text)] == [found, found]
+
+
+def test_binary_connection_runs_in_the_core(twins):
+    twins.set_up("CREATE TABLE page (title VARBINARY(20) PRIMARY KEY, s VARCHAR(20))", "SET NAMES binary")
+    try:
+        for sql in ("INSERT INTO page VALUES (?, ?)", "SELECT *, s = ? FROM page WHERE title = ?"):
+            ran_natively = [twins.compare(sql, [title, title]) for title in ("a", "A", "b", "c", "d", "é", "😀")]
+            assert ran_natively[4]
+        twins.compare("INSERT INTO page VALUES ('\udcff', 'x')")
+        twins.compare("SELECT *, s = 'X' FROM page WHERE title = '\udcff'")
+    finally:
+        twins.set_up("SET NAMES utf8mb4")
