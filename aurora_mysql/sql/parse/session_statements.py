@@ -18,6 +18,8 @@ _CANDIDATE = re.compile(
 )
 #: The tokens of a text with these depend on sql_mode, or on what a comment holds.
 _AMBIGUOUS = re.compile(r'["\\]|/\*[!+M]')
+#: MediaWiki names the calling class in a comment after the first word, with backslashes.
+_COMMENTED_VERB = re.compile(r"\A\w+ /\* .*?\*/")
 _FUNCTIONS = frozenset(("VERSION", "DATABASE", "SCHEMA", "CONCAT", "REPLACE", "IF", "IFNULL", "COALESCE", "CONVERT_TZ"))
 _KEYWORDS = frozenset(("AS", "IS", "NOT", "NULL", "TRUE", "FALSE", "LIMIT"))
 _SESSION_SCOPES = ("SESSION", "LOCAL")
@@ -32,7 +34,9 @@ class _OtherStatementError(Exception):
 
 def list_session_variables(sql: str) -> tuple[str, ...] | None:
     """Return each use of a variable's name in a short statement of this kind, and None for any other statement."""
-    return _list_variables(sql) if _CANDIDATE.match(sql) and not _AMBIGUOUS.search(sql) else None
+    if not _CANDIDATE.match(sql) or _AMBIGUOUS.search(_COMMENTED_VERB.sub("", sql)):
+        return None
+    return _list_variables(sql)
 
 
 @lru_cache(maxsize=256)
@@ -69,7 +73,7 @@ def _read_assignment(tokens: Sequence[Token]) -> Iterator[str]:
         raise _OtherStatementError  # it depends on the database's collation
     if tokens and tokens[0].upper in _SESSION_SCOPES:
         tokens = tokens[1:]
-    if len(tokens) < 3 or tokens[0].kind not in ("word", "sysvar") or tokens[1].text not in ("=", ":="):
+    if len(tokens) < 3 or tokens[0].kind not in ("word", "ident", "sysvar") or tokens[1].text not in ("=", ":="):
         raise _OtherStatementError
     target, _, *value = tokens
     scope, _, name = target.value.lower().rpartition(".")
