@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 from typing import Any
 
@@ -56,6 +57,12 @@ def mutate(client: Client, api: str, mutation: str) -> None:
     assert "Error" not in str(result), (mutation, result)
 
 
+def wait_for_jobs(admin: Client) -> None:
+    """Wait until the search index is complete, so that its backlog doesn't count as part of the rounds."""
+    while query(admin, "admin", "{ jobs(options: {filter: {isSettled: {eq: false}}}) { items { id } } }")["items"]:
+        time.sleep(0.5)
+
+
 def set_up(admin: Client) -> None:
     mutate(admin, "admin", 'login(username: "superadmin", password: "superadmin")')
     for name, fields in SETTINGS.items():
@@ -96,4 +103,5 @@ if __name__ == "__main__":
     Path("server.js").write_text(SERVER)
     with serve(["node", "server.js", str(PORT), str(DATABASE_PORT)], PORT) as client:
         set_up(client)
+        wait_for_jobs(client)
         run_workload(client)
