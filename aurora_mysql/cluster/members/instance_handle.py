@@ -139,7 +139,7 @@ class InstanceHandle:
 
     def candidate(self) -> Candidate:
         lsn, lag_ms = int(self.heartbeat.get("visible_lsn", 0)), self.heartbeat.get("lag_ms") or 0.0
-        return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm, self.has_tables)
+        return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm and not self.is_planning, self.has_tables)
 
     def record_heartbeat(self, heartbeat: Heartbeat) -> None:
         if self.process is None or heartbeat.get("pid") != self.process.pid:

@@ -117,7 +117,7 @@ class RoleCoordinator:
             and not is_target_warm(self._list_candidates(), target)
         ):
             if time.monotonic() >= deadline_s:
-                log.warning("failing over although the target's row store is not warm yet")
+                log.warning("failing over although the target's row store or plan cache is not warm yet")
                 return
             await asyncio.sleep(TICK_S)
 
@@ -125,7 +125,7 @@ class RoleCoordinator:
         """Return the readers of all machines that could be promoted."""
         fleet = self._get_fleet()
         readers = [m for m in self._group.members.values() if m.available and not m.is_writer]
-        local = [replace(m.candidate(), is_warm=m.is_warm and m.is_serving and not m.is_planning) for m in readers]
+        local = [m.candidate() if m.is_serving else replace(m.candidate(), is_warm=False) for m in readers]
         reports = () if fleet is None else filter(None, (peer.report for peer in fleet.state.peers.values()))
         return [*local, *(candidate for report in reports for candidate in report.candidates)]
 

@@ -6,6 +6,7 @@ import asyncio
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
+from aurora_mysql.cluster.members.failover import choose_writer, is_target_warm
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
@@ -86,6 +87,14 @@ def test_adopted_writer_is_not_replaced_if_its_heartbeat_precedes_its_answer(tmp
         supervisor.roles.promote.assert_called_once()
 
     asyncio.run(main())
+
+
+def test_a_failover_avoids_or_waits_for_a_reader_that_is_planning(tmp_path: Path) -> None:
+    members = [InstanceHandle(InstanceSpec(name), DataDir(tmp_path), detector=Mock, forks=Mock()) for name in "ab"]
+    members[0].heartbeat = {"planning": True}
+    candidates = [member.candidate() for member in members]
+    assert choose_writer(candidates) == "b"
+    assert not is_target_warm(candidates, "a")
 
 
 def test_the_row_store_of_a_starting_reader_is_not_ready(tmp_path: Path) -> None:
