@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import struct
 from typing import NamedTuple
@@ -31,6 +32,8 @@ log = logging.getLogger(__name__)
 _QUERY_COMMAND = b"\x03"
 #: These errors say nothing about the shape.
 _TEMPORARY_ERRORS = (ER.CANT_CREATE_THREAD, ER.TABLE_DEF_CHANGED)
+#: No client can KILL a background plan, which occupies a planning thread and delays all other shapes.
+_TIMEOUT_S = 10.0
 
 
 class _Session(NamedTuple):
@@ -59,12 +62,17 @@ class ShapePlanner:
         self._executor = executor
 
     async def try_plan(self, sample: Sample) -> bool:
-        """Build what is missing for a sample. Return False if its account can no longer run it."""
+        """Build what is missing for a sample. Return False if its account can no longer run it, or at the timeout."""
         try:
             if (session := await self._open_session(sample.session)) is None:
                 return False
             # The quarantine keeps a stored sample that aborts the process from doing so at every start.
-            await run_as(identify(session.ctx, _QUERY_COMMAND + encode_text(sample.sql)), _plan(session, sample))
+            identity = identify(session.ctx, _QUERY_COMMAND + encode_text(sample.sql))
+            async with asyncio.timeout(_TIMEOUT_S):
+                await run_as(identity, _plan(session, sample))
+        except TimeoutError:
+            log.info("a shape leaves the list, because planning it takes more than %g s", _TIMEOUT_S)
+            return False
         except MySQLError as error:
             log.debug("a listed shape has failed with error %d", error.errno)
             return error.errno in _TEMPORARY_ERRORS

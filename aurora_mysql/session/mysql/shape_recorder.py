@@ -11,6 +11,7 @@ from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.shape_list import MAX_SHAPES, Sample, SessionKind, Shape, hash_pattern, hash_value
 from aurora_mysql.sql.parse.text_patterns import cut_any_length
+from aurora_mysql.sql.parse.tokens.password_masking import has_password
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
 
 _MAX_SAMPLE_BYTES = 64 << 10
@@ -21,8 +22,10 @@ _LISTED_TYPE = re.compile(
     r"(?:[\s(]|/\*(?!!).*?\*/|(?:--|#)[^\n]*\n)*+(?:SELECT|WITH|TABLE|INSERT|REPLACE|UPDATE|DELETE|SHOW)\b",
     re.IGNORECASE | re.DOTALL,
 )
-#: An application's key must not be stored next to the data that it protects.
-_TAKES_KEY = re.compile("AES_(?:EN|DE)CRYPT", re.IGNORECASE)
+#: Applications call these functions so that a key or a password is not stored.
+_TAKES_SECRET = re.compile(r"aes_(?:en|de)crypt|(?:md5|sha[12]?|password_strength)`?\s*(?:\(|/\*)")
+#: Stands for the id of a shape that had a secret, so that its later commands are not searched again.
+_UNLISTED = b"unlisted"
 
 
 class Sighting(NamedTuple):
@@ -46,6 +49,8 @@ def record_shape(
     locks = reads_lock(client.server.services, ctx)
     seen = hash((sighting.key, ctx.login_account, ctx.roles, ctx.database, ctx.settings, client.deprecate_eof, locks))
     shape_id = shapes.sightings.get(seen)
+    if shape_id == _UNLISTED:
+        return
     if shape_id and (shape := shapes.get(shape_id)) is not None:
         shapes.count_uses(shape, 1)
         return
@@ -55,7 +60,10 @@ def record_shape(
     is_repeated = shape_id is not None or sighting.is_repeated
     if ctx.temporary.tables or client.password_expired:
         return
-    if _TAKES_KEY.search(sql) or not (execution or _is_one_statement(sql, ctx.settings.backslash_escapes)):
+    if _TAKES_SECRET.search(sql.lower()) or has_password(sql, ctx.settings.backslash_escapes, ctx.settings.ansi_quotes):
+        shapes.sightings[seen] = _UNLISTED
+        return
+    if not (execution or _is_one_statement(sql, ctx.settings.backslash_escapes)):
         return
     variables = tuple((name, ctx.variables[name]) for name in _VARIABLE_NAMES if name in ctx.variables)
     session = _intern(SessionKind(ctx.login_account, ctx.roles, ctx.database, variables, client.deprecate_eof, locks))

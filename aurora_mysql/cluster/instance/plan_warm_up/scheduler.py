@@ -73,7 +73,7 @@ class WarmUpScheduler:
     async def _plan(self, shape: Shape) -> float:
         """Plan a shape, and return the pause that leaves the interpreter to the clients."""
         generation = self._shapes.generation
-        questions = self._services.status["Questions"]
+        activity = self._read_activity()
         began_s = self._read_cpu_time_s()
         if self._executor.planning.memory.has_room and not await self._planner.try_plan(shape.sample):
             self._shapes.remove(shape)
@@ -81,7 +81,11 @@ class WarmUpScheduler:
         spent_s = self._read_cpu_time_s() - began_s
         self._budget_s -= spent_s
         await asyncio.sleep(0)
-        return spent_s if self._services.status["Questions"] != questions else 0.0
+        return spent_s if self._read_activity() != activity else 0.0
+
+    def _read_activity(self) -> tuple[int, int]:
+        """Return a value that changes while clients need the interpreter, as the core's commits also do."""
+        return self._services.status["Questions"], self._executor.engine.visible_lsn
 
     def _read_cpu_time_s(self) -> float:
         """Return the time of background planning and of the event loop, so that a busy loop slows the planning down."""

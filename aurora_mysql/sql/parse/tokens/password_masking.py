@@ -28,6 +28,9 @@ _NAMES_SECRET = re.compile(r"(?:PASSWORD|PASSWD|AUTHENTICATION_STRING)[`\"]?\Z")
 #: These don't match in an application's list of columns such as `password`, `created_at`.
 _PASSWORD_OUTSIDE_LIST = re.compile(r'pass?w(?!ord[`"]?,)')
 _CREATE_OR_ALTER = re.compile(r"create\b|alter\b")
+_EQUALS_EMPTY = re.compile(r"= ?''(?!')")
+#: Tokenizing a longer text would delay the event loop.
+_MAX_CHECKED_CHARS = 16 << 10
 
 _SETTERS = ("BY", "AS", "=")
 _BEFORE_SECRET = frozenset((*_SETTERS, "REPLACE", "USING", "PASSWORD", "("))
@@ -65,6 +68,16 @@ def mask_statement(
         if _may_have_password(text[start:end]):
             return _mask(text, end + _OVERLAP_CHARS, errno, backslash_escapes, ansi_quotes, version)
     return text
+
+
+def has_password(text: str, backslash_escapes: bool, ansi_quotes: bool) -> bool:
+    """Return True if `text` or a parameter of it may have a password that isn't empty. A long text is only searched."""
+    if not _may_have_password(text):
+        return False
+    if len(text) > _MAX_CHECKED_CHARS:
+        return True
+    text = _EQUALS_EMPTY.sub("= NULL", text).replace("?", " 0 ")
+    return mask_statement(text, 0, backslash_escapes, ansi_quotes) != text
 
 
 def _may_have_password(text: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import threading
 from contextlib import closing
 
 import mysql.connector
@@ -12,8 +13,10 @@ import pytest
 
 from aurora_mysql.cluster.instance.plan_warm_up.codec import decode_shapes, encode_shapes
 from aurora_mysql.cluster.instance.plan_warm_up.scheduler import QUIET_S, WarmUpScheduler
+from aurora_mysql.session.mysql import shape_planner
 from aurora_mysql.session.mysql.shape_planner import ShapePlanner
 from aurora_mysql.sql.context.shape_list import RECURRING_AFTER_S
+from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import count_native
@@ -199,6 +202,48 @@ def test_single_executions_and_secrets_are_not_listed(old):
     assert [shape.sample.sql for shape in old.shapes if " t" in shape.sample.sql or "secret" in shape.sample.sql] == [
         "SELECT id FROM t WHERE v = 'a;b';"
     ]
+
+
+def test_the_passwords_of_applications_are_not_listed(old):
+    query(old.admin, "CREATE TABLE logins (id INT PRIMARY KEY, sha TEXT, password TEXT)")
+    options = {"user": "app", "database": "d", "use_pure": True, "ssl_disabled": True}
+    with mysql.connector.connect(host="127.0.0.1", port=old.server.port, **options) as connection:
+        for condition in ("password = %s", "sha = SHA2(%s, 256)", "sha = md5 (%s)", "password = '' AND sha = %s"):
+            for prepared in (False, False, True, True):
+                with connection.cursor(prepared=prepared) as cursor:
+                    cursor.execute(f"SELECT password FROM logins WHERE {condition}", ("x",))
+                    cursor.fetchall()
+    listed = {shape.sample.sql.partition("WHERE ")[2] for shape in old.shapes if "logins" in shape.sample.sql}
+    assert listed == {"password = '' AND sha = 'x'", "password = '' AND sha = ?"}
+
+
+def test_an_endless_plan_is_interrupted_and_leaves_the_list(old, monkeypatch):
+    running = threading.Lock()
+
+    def plan_endlessly(*_):
+        with running:
+            while True:
+                running.locked()
+
+    old.repeat("SELECT * FROM t WHERE id = 1")
+    query(old.admin, "ALTER TABLE t ADD c INT")
+    monkeypatch.setattr(planning, "_parameterize_and_hash", plan_endlessly)
+    monkeypatch.setattr(shape_planner, "_TIMEOUT_S", 0.1)
+    old.plan()
+    assert len(old.shapes) == 0
+    assert running.acquire(timeout=10)
+
+
+def test_planning_pauses_for_commits_that_run_in_the_core(old, monkeypatch):
+    async def write_meanwhile(*_):
+        await asyncio.to_thread(query, old.admin, "UPDATE t SET v = CONCAT(v, '+') WHERE id = 1")
+        return True
+
+    for _ in range(4):
+        asyncio.run(write_meanwhile())
+    monkeypatch.setattr(ShapePlanner, "try_plan", write_meanwhile)
+    step = old.scheduler._plan(next(iter(old.shapes)))
+    assert asyncio.run_coroutine_threadsafe(step, old.server.loop).result(60) > 0
 
 
 @pytest.mark.parametrize("change", ["REVOKE SELECT ON d.* FROM app", "DROP USER app", "DROP TABLE t"])
