@@ -41,6 +41,10 @@ def _list_binary_names(tree: exp.Expression, plan_ctx: PlanContext) -> set[str]:
     if any(alias.columns for alias in tree.find_all(exp.TableAlias)):
         return set()
     columns = [(column.name.lower(), column.type.name in _BINARY_TYPES) for table in tables for column in table.columns]
-    renamed = (node for node in tree.find_all(exp.Alias) if node.this.name.lower() != node.alias.lower())
+    renamed = (node for node in tree.find_all(exp.Alias) if not _repeats_column_name(node))
     others = {name for name, is_binary in columns if not is_binary} | {node.alias.lower() for node in renamed}
     return {name for name, _ in columns} - others
+
+
+def _repeats_column_name(alias: exp.Alias) -> bool:
+    return isinstance(alias.this, exp.Column) and alias.this.name.lower() == alias.alias.lower()

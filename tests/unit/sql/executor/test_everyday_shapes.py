@@ -138,3 +138,10 @@ def test_commented_set_of_a_quoted_variable_is_replayed(twins):
         is_native = twins.compare(f"SET /* Rdbms\\Database::open */ `group_concat_max_len` = {length}")
         twins.compare("SELECT @@group_concat_max_len")
     assert is_native
+
+
+@pytest.mark.parametrize("item", ["CAST(u AS CHAR)", "CAST(u AS SIGNED)"])
+def test_alias_with_the_name_of_a_binary_column_has_its_own_type(twins, item):
+    sql = "SELECT id, {0} = x'4142' FROM (SELECT id, {1} AS {0} FROM job WHERE id = 3) d"
+    with twins.server.connect() as session:
+        assert query(session, sql.format("u", item)) == query(session, sql.format("other", item))
