@@ -181,7 +181,7 @@ class Flow:
     def _compile_case(self, case: nodes.Case, scope: _Scope) -> None:
         end = Label()
         tests = [Test(condition, case.operand) for condition, _ in case.branches]
-        if len(tests) > 1 and case.operand is not None and _may_have_effects(case.operand):
+        if len(tests) > 1 and case.operand is not None and _may_change(case.operand, case):
             # The operand is evaluated only once, by an expression that finds the number of the branch.
             branch = self._declare("#branch", ColumnType("int"))
             choices = "".join(f" WHEN ({test.condition}) THEN {number}" for number, test in enumerate(tests))
@@ -209,6 +209,12 @@ class Flow:
         else:
             self._emit({"Jump": start}, scope)
         self._place(end)
+
+
+def _may_change(operand: str, case: nodes.Case) -> bool:
+    """Return True if the operand has effects, or reads a user variable that a value after WHEN may assign."""
+    may_be_assigned = "@" in operand and any(_may_have_effects(value) for value, _ in case.branches)
+    return may_be_assigned or _may_have_effects(operand)
 
 
 def _may_have_effects(expression: str) -> bool:

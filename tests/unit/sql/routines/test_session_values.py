@@ -162,3 +162,9 @@ def test_a_client_assigns_literals_in_the_core(run):
         assert repr(run("SELECT @a, @b")) == repr(run(f"SELECT {value}, 2"))
     for value in ".5", "007.5", "18446744073709551615", "9" * 30:
         assert repr(run(f"SET @a = {value}, @B := 2", "SELECT @a")) == repr(run(f"SELECT {value}"))
+
+
+def test_case_reads_its_variable_before_a_branch_assigns_it(run):
+    run("CREATE FUNCTION advance() RETURNS INT NO SQL BEGIN SET @n = @n + 1; RETURN @n; END")
+    run("CREATE PROCEDURE p() CASE @n WHEN advance() THEN SELECT 'new'; WHEN 0 THEN SELECT 'old'; END CASE")
+    assert [run("SET @n = 0", "CALL p()") for _ in range(3)] == [[("old",)]] * 3
