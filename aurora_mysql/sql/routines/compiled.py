@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import json
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, Protocol, cast
 
@@ -67,8 +67,14 @@ class Link(NamedTuple):
 
 
 class ProgramCompiler(Protocol):
-    def find(self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None) -> CompiledProgram:
-        """Return the compiled form of the program whose context the session has entered."""
+    def find(
+        self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None, cursors: Hashable = None
+    ) -> CompiledProgram:
+        """Return the compiled form of the program whose context the session has entered.
+
+        `cursors` describes the columns of the cursors that Python has opened. The steps of FETCH depend on them, and
+        the program has no plan that would record their tables.
+        """
         ...
 
     def describe_session(self, ctx: SessionContext) -> ProgramOptions: ...

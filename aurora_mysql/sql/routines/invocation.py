@@ -6,7 +6,7 @@ instruction, and Python runs it as a plain statement.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Hashable, Sequence
 from contextlib import aclosing
 
 from aurora_mysql.catalog.values.json_tags import strip_tags
@@ -68,6 +68,8 @@ class Invocation(Variables):
         self._program = program
         self._result_name = result_name
         self._has_tried_return = False
+        #: The column types of the cursors that Python has opened, by their numbers.
+        self._cursor_types: dict[int, Hashable] = {}
         self.time_slice = TimeSlice(ctx)
 
     @property
@@ -108,7 +110,7 @@ class Invocation(Variables):
             if ctx.kill_query or time_slice.is_over():
                 await time_slice.yield_now()
             # After any wait, the catalog may be another one.
-            compiled, options = programs.find(ctx, self._program, self.rows), programs.describe_session(ctx)
+            compiled, options = self._find_compiled(), programs.describe_session(ctx)
             stop = self._run_frame(compiled, options, self.tx or ctx.transaction, is_single=False)
             if stop == "ended":
                 return None
@@ -122,6 +124,10 @@ class Invocation(Variables):
             if key == compiled_key:
                 return "python"
             await programs.compile_step(compiled, compiled_key := key, self)
+
+    def _find_compiled(self) -> CompiledProgram:
+        cursors = frozenset(self._cursor_types.items()) if self._cursor_types else None
+        return self.runner.programs.find(self.ctx, self._program, self.rows, cursors)
 
     def _run_frame(
         self, compiled: CompiledProgram, options: ProgramOptions, tx: Transaction | None, *, is_single: bool
@@ -144,7 +150,7 @@ class Invocation(Variables):
         options = programs.describe_session(ctx)
 
         def run(tx: Transaction) -> bool:
-            compiled = programs.find(ctx, self._program, self.rows)
+            compiled = self._find_compiled()
             return self._run_frame(compiled, options, tx, is_single=True) != "declined"
 
         return await programs.try_run_alone(ctx, run, writes=writes)
@@ -280,11 +286,17 @@ class Invocation(Variables):
         rows, time_slice = await fetch_rows(result, _MAX_CURSOR_ROWS + 1), TimeSlice(self.ctx)
         if len(rows) > _MAX_CURSOR_ROWS:
             raise mysql_error(ER.RECORD_FILE_FULL, f"cursor {use.step.name}")
+        self._cursor_types[use.number] = tuple(map(_describe_type, result.columns))
         count = _CURSOR_VALUES_PER_SLICE // len(result.columns) + 1
         for start in range(0, len(rows) + 1, count):
             self.frame.add_cursor_rows(use.number, result.columns, list(map(tuple, rows[start : start + count])))
             if time_slice.is_over():
                 await time_slice.yield_now()
+
+
+def _describe_type(one: ResultColumn) -> Hashable:
+    """Return what decides how a variable takes the values of a column. Its name and length may vary with literals."""
+    return one.type_code, one.flags, one.decimals, one.byte_codec, bool(one.members), one.source_collation
 
 
 async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None]:

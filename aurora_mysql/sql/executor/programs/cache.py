@@ -36,6 +36,8 @@ from aurora_mysql.sql.statements.transactions.statements import reads_lock
 log = logging.getLogger(__name__)
 
 _INSTRUCTION_BYTES = 150
+#: The global variables that decide which steps a program has, or what they do.
+_GLOBAL_VARIABLES = ("server_audit_logging", "ngram_token_size")
 
 
 @dataclass
@@ -71,14 +73,17 @@ class ProgramCache:
         self._recent: BudgetedCache[Hashable, CompiledProgram] = BudgetedCache(
             planning.memory, CompiledProgram.list_with_callees
         )
-        self._is_audited = bool(services.variables.global_value("server_audit_logging"))
-        services.variables.watch(self._follow_audit)
+        self._globals = self._read_globals()
+        services.variables.watch(self._follow_globals)
         self._formats: dict[Hashable, ResultFormat] = {}
 
-    def _follow_audit(self) -> None:
-        """Discard all programs when the audit log is turned on or off, because that decides which steps they have."""
-        if self._is_audited != bool(self._services.variables.global_value("server_audit_logging")):
-            self._is_audited = not self._is_audited
+    def _read_globals(self) -> dict[str, Value]:
+        return {name: self._services.variables.global_value(name) for name in _GLOBAL_VARIABLES}
+
+    def _follow_globals(self) -> None:
+        """Discard all programs if a global variable that they depend on has changed."""
+        if (values := self._read_globals()) != self._globals:
+            self._globals = values
             for compiled in self._programs.values():
                 compiled.dependencies.expire()
 
@@ -86,13 +91,15 @@ class ProgramCache:
         """Learn how the session layer encodes columns for sessions with these character sets."""
         self._formats[_list_charsets(ctx)] = results
 
-    def find(self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None) -> CompiledProgram:
+    def find(
+        self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None, cursors: Hashable = None
+    ) -> CompiledProgram:
         engine = self._services.engine
         uses_tables, charsets, stack = self._may_use_tables(ctx), _list_charsets(ctx), ctx.call_stack
         key = (
             program, ctx.database, ctx.settings, ctx.user.user, ctx.user.host, ctx.roles, frozenset(stack.programs),
             frozenset(stack.busy_tables), frozenset(ctx.temporary.tables), uses_tables, engine.is_writer,
-            rows and rows.table.id, charsets in self._formats and charsets, stack.locks_value_reads,
+            rows and rows.table.id, charsets in self._formats and charsets, stack.locks_value_reads, cursors,
         )  # fmt: skip
         compiled = self._programs.get(key)
         if compiled is None or not compiled.dependencies.is_current():
@@ -116,7 +123,8 @@ class ProgramCache:
 
     def _may_use_tables(self, ctx: SessionContext) -> bool:
         """Return False if Python must see each statement: to record it, or to apply rules that the core lacks."""
-        is_recorded = self._is_audited or (ctx.call_stack.programs[0][0] == "EVENT" and ctx.statement.running is None)
+        is_audited = self._globals["server_audit_logging"]
+        is_recorded = is_audited or (ctx.call_stack.programs[0][0] == "EVENT" and ctx.statement.running is None)
         has_next = ctx.next_isolation is not None or ctx.next_read_only is not None
         is_postgresql = ctx.postponed_keys is not None or ctx.draft is not None
         return ctx.has_plain_ids and not (is_recorded or has_next or is_postgresql or ctx.table_locks or ctx.xa)
