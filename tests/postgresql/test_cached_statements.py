@@ -15,6 +15,15 @@ def test_a_new_table_shadows_one_later_in_the_search_path(pg):
     assert pg.execute("SELECT v FROM t").fetchall() == [(2,)]
 
 
+def test_a_new_table_shadows_a_view_with_a_quoted_name(pg):
+    pg.execute('CREATE SCHEMA s; CREATE TABLE t AS SELECT 0 AS v; CREATE VIEW s."Recent" AS SELECT v FROM t')
+    pg.execute("SET search_path = public, s")
+    for _ in range(3):
+        assert pg.execute('SELECT v FROM "Recent"').fetchall() == [(0,)]
+    pg.execute('CREATE TABLE public."Recent" AS SELECT 1 AS v')
+    assert pg.execute('SELECT v FROM "Recent"').fetchall() == [(1,)]
+
+
 def test_a_cascade_meets_a_new_foreign_key(pg):
     pg.execute("CREATE TABLE a (id int PRIMARY KEY)")
     pg.execute("CREATE TABLE b (id int PRIMARY KEY REFERENCES a ON DELETE CASCADE)")

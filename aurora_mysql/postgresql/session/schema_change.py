@@ -20,7 +20,8 @@ def list_kept_relations(old: MirrorSchema, new: MirrorSchema) -> set[int]:
     # A changed grant gives a relation a new object id.
     kept = {oid for oid, one in new.relations.items() if old.relations.get(oid) == one}
     added = {_strip_schema(one.source.name) for oid, one in new.relations.items() if oid not in kept}
-    if any(name.startswith("pg_") for name in added) or any(one.name in added for one in after.objects.values()):
+    may_shadow_object = any(_strip_schema(one.name) in added for one in after.objects.values())
+    if may_shadow_object or any(name.startswith("pg_") for name in added):
         return set()
     return {
         oid
