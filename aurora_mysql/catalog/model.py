@@ -382,6 +382,11 @@ class Catalog:
     def engine_version(self) -> EngineVersion:
         return ENGINE_VERSIONS[self.major_version]
 
+    @cached_property
+    def accounts_token(self) -> object:
+        """An object that catalogs share only if they have the same users and grants."""
+        return object()
+
     def routine(self, database: str, kind: str, name: str) -> Routine | None:
         return self.routines.get((database, kind, name.lower()))
 
@@ -440,6 +445,8 @@ class Catalog:
     def _inherit_caches(self, before: Catalog, delta: CatalogDelta) -> None:
         """Carry over the cached properties of `before` that are still valid, so that DDL need not recompute them."""
         old_cache, new_cache = vars(before), vars(self)
+        if not (delta.users or delta.grants):
+            new_cache["accounts_token"] = before.accounts_token
         if not delta.triggers and "triggers_of" in old_cache:
             new_cache["triggers_of"] = old_cache["triggers_of"]
         removed, new = before.list_replaced(delta), delta.defined_tables

@@ -69,8 +69,8 @@ class Dependencies:
 
     def add_accounts(self, catalog: Catalog) -> None:
         """Depend on all that a privilege check reads."""
-        self.look_up(catalog, "users")
-        self.look_up(catalog, "grants")
+        # Each change copies the users or the grants, and no budget would count the outdated copies.
+        self.look_up(catalog, "accounts_token")
         self.look_up(catalog, "globals", "mandatory_roles")
 
     def include(self, part: Dependencies) -> None:
