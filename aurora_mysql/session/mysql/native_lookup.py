@@ -53,6 +53,8 @@ class NativeLookup:
         self._client = client
         #: The arguments of `_explain_miss`, if the command was looked for in vain.
         self._uncompiled: tuple[NativeStatements, Key, Sequence[Value], Key] | None = None
+        #: The cache and the key of the command's statement, if it was found.
+        self._found: tuple[NativeStatements, Key] | None = None
         #: Repeats that search, which compiles the statement if it has a plan by then.
         self._search_again: Callable[[], object] | None = None
         #: Why no folded statement serves the command, and what compiles one if that is due.
@@ -127,6 +129,10 @@ class NativeLookup:
             ctx.activity.python_reason = reason
         elif folded_reason is not None and ctx.activity.python_reason in _UNCACHED:
             ctx.activity.python_reason = folded_reason
+        elif self._found is not None and ctx.activity.python_reason is PythonReason.CONSTRAINT:
+            native, key = self._found
+            native.remove_if_replanned(key)
+        self._found = None
         self._compile_early(running)
         self._forget()
 
@@ -162,6 +168,7 @@ class NativeLookup:
             compiled = native.compile(self._client.ctx, key, known, sql, normalized.literals)
         elif key is not normalized.key and not isinstance(compiled, PythonReason):
             native.cache.add(sql, compiled)  # the core keeps only the recent variants
+        self._found = native, key
         return compiled if isinstance(compiled, PythonReason) else None
 
     def _find_exact_prepared(
@@ -190,6 +197,7 @@ class NativeLookup:
         if isinstance(compiled, PythonReason):
             return compiled
         native.get_prepared(key).add(compiled)  # the core keeps only the recent variants
+        self._found = native, key
         return None
 
     def _has_folded(self, native: NativeStatements, command: ClientCommand) -> bool:

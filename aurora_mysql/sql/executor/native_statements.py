@@ -195,6 +195,17 @@ class NativeStatements:
             elif entry.text is not None:
                 entry.text.remove(entry.statement)
 
+    def remove_if_replanned(self, key: Key) -> None:
+        """Remove a statement if Python now runs it with another plan, so that it is compiled again.
+
+        The core gets the tables of a cascade only when Python runs that cascade with the statement's own plan.
+        """
+        if (entry := self._entries.get(key)) is None or (known := self.find_known(key)) is None:
+            return
+        if known.found is not None and known.found.dependencies is not entry.requirements.dependencies:
+            self._planning.memory.release(entry)
+            self._remove(entry)
+
     def should_compile_early(self, ctx: SessionContext) -> bool:
         """Return True if the statement that has just run should be compiled now, because its plan may not last."""
         planning = self._planning

@@ -5,16 +5,20 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pymysql
 import pytest
 from pymysql.constants import CLIENT, COMMAND, FIELD_TYPE
 
+from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
+from aurora_mysql.sql.executor.caches.object_sizes import measure
 from tests.support.applications.protocol import Channel, Endpoint, Response, log_in
 from tests.support.local_server import LocalServer, query, run_local_server
+from tests.support.native_server import Client
 
 LIMIT_BYTES = 1536 << 10
 COLUMNS = ", ".join(f"c{number} INT DEFAULT 0" for number in range(25))
@@ -124,3 +128,29 @@ def test_databases_share_code_but_not_locks_or_writes(server: LocalServer) -> No
     entries = server.services.run_inner.text_cache._plans.items.values()
     programs = [entry.value.found.plan.program.native for entry in entries if entry.value.verb == "SELECT"]
     assert len(programs) == 2 and programs[0].describe_code() == programs[1].describe_code()
+
+
+def test_dependencies_keep_no_copy_of_the_accounts(server: LocalServer) -> None:
+    with server.connect() as admin:
+        query(admin, "CREATE ROLE " + ", ".join(f"tenant{number}" for number in range(50)))
+    dependencies = Dependencies()
+    dependencies.add_accounts(server.services.engine.catalog)
+    assert measure(dependencies) < 2000
+
+
+def test_first_cascade_after_the_eviction_of_its_plan_returns_to_the_core(server: LocalServer) -> None:
+    client = Client(server, "d")
+    with client.connection:
+        client(
+            "CREATE TABLE p (id INT PRIMARY KEY)",
+            "CREATE TABLE c (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE)",
+        )
+        delete = "DELETE FROM p ORDER BY id LIMIT 1"
+        client.run_natively(delete)
+        executor = server.services.run_inner
+        for cache in (executor.text_cache._plans, executor.planning._plans._entries):
+            for key in list(cache.items):
+                server.call(partial(cache.remove, key))
+        client(f"INSERT INTO p VALUES {', '.join(f'({n})' for n in range(20))}", "INSERT INTO c SELECT id FROM p")
+        client.run_natively(delete)
+        assert client("SELECT id FROM c") == client("SELECT id FROM p")
