@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from tests.support.native_twins import PacketClient
 
+_FILL_WORDS = "INSERT INTO word VALUES (1, 'strasse', '2024-01-01'), (2, 'ae', '2023-12-31'), (3, 'z', '2025-01-01')"
 SETUP = (
     "CREATE DATABASE e",
     "CREATE TABLE e.far (id INT PRIMARY KEY)",
@@ -18,7 +19,7 @@ SETUP = (
     "CREATE TABLE total (id INT PRIMARY KEY, n INT)",
     "INSERT INTO owner VALUES (1, 'a'), (2, 'b'), (3, 'c')",
     "INSERT INTO item VALUES (1, 1), (2, 2), (3, 3)",
-    "INSERT INTO word VALUES (1, 'strasse', '2024-01-01'), (2, 'ae', '2023-12-31'), (3, 'z', '2025-01-01')",
+    _FILL_WORDS,
     "INSERT INTO total VALUES (1, 0)",
     "CREATE VIEW lower_view AS SELECT id, n FROM item",
     "CREATE VIEW upper_view AS SELECT id, n FROM lower_view",
@@ -67,7 +68,8 @@ def _revoke(privilege: str, account: str) -> Change:
 
 
 def _store(word: str, day: str) -> Change:
-    return Change(f"REPLACE INTO word VALUES (4, '{word}', '{day}')", "DELETE FROM word WHERE id = 4")
+    # After a DELETE, the table would still count as having unusual values, and the next one would change no plan.
+    return Change(f"REPLACE INTO word VALUES (4, '{word}', '{day}')", f"TRUNCATE word; {_FILL_WORDS}")
 
 
 TOPICS = {

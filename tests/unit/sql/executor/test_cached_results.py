@@ -8,11 +8,15 @@ from pathlib import Path
 
 import pytest
 
+from aurora_mysql.sql.executor import planning
+from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
 from tests.support.cache_workload import SETUP, TOPICS, Change, PreparingClient, Topic
 from tests.support.exhaustive import mark_seeds
 from tests.support.local_server import LocalServer, query, run_local_server
 
 _ACCOUNTS = {"admin": "admin", "main": "app", "other": "app"}
+#: With this budget, statements are compiled early and outlive their plans.
+_SMALL_BUDGET_BYTES = 1 << 20
 _ALL_CHANGES = [change for topic in TOPICS.values() for change in topic.changes]
 
 
@@ -72,17 +76,22 @@ class Comparison:
         return actual
 
     def _empty_caches(self) -> None:
-        self.cold.call(self.cold.services.run_inner.planning.memory.clear)
+        executor = self.cold.services.run_inner
+        self.cold.call(executor.planning.memory.clear)
+        self.cold.call(executor.programs._programs.clear)  # An evicted program stays while anything refers to it.
 
 
 @pytest.mark.parametrize("seed", mark_seeds(range(12), default=[0]))
-def test_caches_change_no_result_or_error(tmp_path: Path, seed: int) -> None:
+def test_caches_change_no_result_or_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
+    if seed % 2:
+        monkeypatch.setattr(planning, "CacheBudget", lambda _, collect: CacheBudget(_SMALL_BUDGET_BYTES, collect))
     with ExitStack() as stack:
         comparison = Comparison(tmp_path, stack, seed)
         for topic in comparison.random.sample(list(TOPICS.values()), len(TOPICS)):
             comparison.run_topic(topic)
         assert _count_native(comparison.warm) > comparison.statement_count / 3
         assert _count_native(comparison.cold) < comparison.statement_count / 10
+        assert comparison.cold.services.planning_counters.foreground.plans > comparison.statement_count
 
 
 def _count_native(server: LocalServer) -> int:
