@@ -1,7 +1,7 @@
 """Render the results of scripts/bench/all as the tables of docs/reference/benchmarks.md and the README, without I/O.
 
 A page has a block between `<!-- begin NAME -->` and `<!-- end NAME -->` for each table. The figures of a part are the
-JSON document that its script writes with `--json`.
+JSON document that its script writes with `--json`, or for the applications with `--summary`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from statistics import geometric_mean, median
 from typing import Any, NamedTuple, TypedDict
 
+from tests.support.applications.phases import PHASES
+
 _CPU_TIME, _RATE, _ELAPSED = "CPU time", "Throughput", "Elapsed time"
+_APPLICATION_NAMES = {"wordpress": "WordPress", "mediawiki": "MediaWiki", "django": "Django's admin site"}
 _GROUPS = {
     "index-choice": "Choice of index and join order",
     "index-only": "Answers from an index alone",
@@ -104,6 +107,50 @@ def _format_table(headings: Sequence[str], rows: Iterable[Sequence[str]], *, tex
 
 def _capitalize(text: str) -> str:
     return text[0].upper() + text[1:]
+
+
+def _name_application(key: str) -> str:
+    return _APPLICATION_NAMES.get(key) or _capitalize(key)
+
+
+def _format_phases(figures: Any, title: str, format_cell: Callable[[Any], str], *last_rows: list[str]) -> str:
+    """Format a table with a row for each application, and a column for each phase."""
+    cells = defaultdict(list)
+    for summary in figures:
+        cells[_name_application(summary["application"])].append(format_cell(summary))
+    phases = dict.fromkeys(f"`{summary['phase']}`" for summary in figures)
+    return _format_table([title, *phases], [*([name, *row] for name, row in cells.items()), *last_rows])
+
+
+def _render_applications(figures: Any) -> Section:
+    by_phase = defaultdict(list)
+    by_application = defaultdict(dict)
+    for summary in figures:
+        name = _name_application(summary["application"])
+        phase = summary["phase"]
+        if summary["ratio"] is None:
+            raise ValueError(f"the phase {phase} of {name} took less CPU time than an idle server")
+        by_phase[phase].append(Comparison(f"{name}: {_name_phase(phase)}", _CPU_TIME, summary["ratio"]))
+        by_application[name][phase] = summary["ratio"]
+    means = ["Geometric mean", *map(_format_mean, by_phase.values())]
+    planning = max(summary["planning_share"] for summary in figures if summary["phase"] == "steady")
+    parts = [
+        _format_phases(figures, "Ratio of CPU time", lambda one: _format_ratio(one["ratio"]), means),
+        _format_phases(figures, "Latency, ms / MySQL", lambda one: "{:.2f} / {:.2f}".format(*one["mean_latency_ms"])),
+        _format_phases(figures, "Plans / shapes", lambda one: f"{one['plan_count']} / {one['shape_count']}"),
+        f"In steady use, planning takes at most {planning:.1%} of an application's CPU time.",
+    ]
+    overall = f"{len(by_application)} real applications in steady use, geometric mean"
+    headlines = [(overall, _CPU_TIME, _format_mean(by_phase["steady"]))]
+    for name, ratios in by_application.items():
+        weakest = min(ratios, key=ratios.get)
+        pair = f"{_format_ratio(ratios['steady'])} / {_format_ratio(ratios[weakest])}"
+        headlines.append((f"{name}: steady use / its weakest phase, {_name_phase(weakest)}", _CPU_TIME, pair))
+    return Section("\n\n".join(parts), [one for found in by_phase.values() for one in found], headlines)
+
+
+def _name_phase(phase: str) -> str:
+    return PHASES[phase][0].lower() + PHASES[phase][1:]
 
 
 def _render_realistic(figures: Any) -> Section:
@@ -249,6 +296,7 @@ def _render_bulk(figures: Any) -> Section:
 
 #: Each part's renderer, and the anchor of its section in docs/reference/benchmarks.md.
 _PARTS: dict[str, tuple[Callable[[Any], Section], str]] = {
+    "applications": (_render_applications, "real-applications"),
     "realistic": (_render_realistic, "skewed-data"),
     "growth": (_render_growth, "growth-with-random-keys"),
     "sysbench": (_render_sysbench, "sysbench"),

@@ -56,6 +56,8 @@ def run_phases(
             interval_s = _REQUEST_INTERVAL_S if step == "light" else 0
             outcomes.append(runner.measure(events, interval_s) if step in phases else runner.replay(events))
         (us, ours), (peer, theirs) = outcomes
+        if step in phases:
+            us.idle_rate, peer.idle_rate = _measure_idle_rates((cluster, mysql))
         days |= {date.today(), datetime.now(UTC).date()}
         result = PhaseResult(name, step, events, us, peer)
         for event, *responses in zip(events, ours, theirs, strict=True):
@@ -127,26 +129,31 @@ class _Runner:
         before = self._target.read_plan_counters()
         with self._target.connect(ssl_disabled=True) as connection, connection.cursor() as cursor:
             _finish_deferred_work(cursor)
-            began = self._read_clocks()
+            began = _read_clocks(self._target)
             cost, responses = self.replay(events, request_interval_s)
-            ended = self._read_clocks()
+            ended = _read_clocks(self._target)
             _finish_deferred_work(cursor)
-            cost.afterwards = self._read_clocks().subtract(ended)
+            cost.afterwards = _read_clocks(self._target).subtract(ended)
         cost.during = ended.subtract(began)
-        cost.idle_rate = median(self._measure_idle_rate() for _ in range(_IDLE_SAMPLES))
         if after := self._target.read_plan_counters():
             cost.plan_count = after["built"] - before["built"]
             cost.planning_s = (after["cpu_time_us"] - before["cpu_time_us"]) / 1e6
         return cost, responses
 
-    def _read_clocks(self) -> Usage:
-        return Usage(read_total_cpu_s(self._target), time.monotonic())
 
-    def _measure_idle_rate(self) -> float:
-        began = self._read_clocks()
+def _read_clocks(target: Target) -> Usage:
+    return Usage(read_total_cpu_s(target), time.monotonic())
+
+
+def _measure_idle_rates(targets: Sequence[Target]) -> list[float]:
+    samples = [[] for _ in targets]
+    for _ in range(_IDLE_SAMPLES):
+        began = [_read_clocks(target) for target in targets]
         time.sleep(1)
-        usage = self._read_clocks().subtract(began)
-        return usage.cpu_s / usage.elapsed_s
+        for target, earlier, rates in zip(targets, began, samples, strict=True):
+            usage = _read_clocks(target).subtract(earlier)
+            rates.append(usage.cpu_s / usage.elapsed_s)
+    return [median(rates) for rates in samples]
 
 
 def _finish_deferred_work(cursor: Cursor) -> None:

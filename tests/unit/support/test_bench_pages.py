@@ -30,7 +30,14 @@ def make_results() -> dict[str, Result]:
         {"name": "... that only reads", "mark": "counted", "us": 400, "peer": 100, "ratio": 4},
     ]
     queries = [{"query": n, "us_s": [0.01], "peer_s": [ratio / 100], "ratio": ratio} for n, ratio in ((1, 50), (2, 2))]
+    phase = {"mean_latency_ms": [0.1, 0.25], "planning_share": 0.01, "plan_count": 3, "shape_count": 90}
+    ratios = {"wordpress": {"first": 0.6, "steady": 2}, "gitea": {"first": 0.9, "steady": 8}}
     figures = {
+        "applications": [
+            phase | {"application": application, "phase": name, "ratio": ratio}
+            for application, phases in ratios.items()
+            for name, ratio in phases.items()
+        ],
         "realistic": {"rows": 5000, "patterns": patterns},
         "growth": {"memory_mib": 256, "sizes": sizes},
         "sysbench": [insert | {"threads": 1, "ratio": 3}, insert | {"threads": 8, "ratio": 2.5}],
@@ -53,6 +60,8 @@ def render(results: dict[str, Result]) -> tuple[str, str]:
     [
         "Measured on 2030-01-02 at commit abc, against MySQL 8.",
         "run growth",
+        "| Geometric mean | 0.73 | 4.0 |",
+        "| Gitea | 3 / 90 | 3 / 90 |",
         "| Lookups | By UUID | 0.50 | 2 | 2.0 |",
         "| By UUID | 40.0 | 20.0 | 0.50 |",
         "| A lookup, CPU µs | 40.0 | 120 | 3.0 | 60.0 | 120 | 2.0 |",
@@ -68,6 +77,15 @@ def render(results: dict[str, Result]) -> tuple[str, str]:
 )
 def test_page_has_the_figures(line: str) -> None:
     assert line in render(make_results())[0].splitlines()
+
+
+def test_readme_starts_with_the_applications_and_their_weakest_phases() -> None:
+    rows = [line for line in render(make_results())[1].splitlines() if line.startswith("| [")]
+    link = "(docs/reference/benchmarks.md#real-applications)"
+    assert rows[:2] == [
+        f"| [2 real applications in steady use, geometric mean]{link} | CPU time | 4.0 |",
+        f"| [WordPress: steady use / its weakest phase, first use]{link} | CPU time | 2.0 / 0.60 |",
+    ]
 
 
 def test_readme_has_the_weakest_result_of_any_part() -> None:
