@@ -216,6 +216,10 @@ class Table:
     postgresql_indexes: tuple[Index, ...] = ()
     postgresql_triggers: tuple[PostgresqlTrigger, ...] = ()
 
+    def __getstate__(self) -> dict[str, object]:
+        """Leave out the cached attributes, some of which can't be pickled."""
+        return {one.name: getattr(self, one.name) for one in dataclasses.fields(self)}
+
     def with_new_storage(self, table_id: int) -> Table:
         """Return this definition with a new id and its own, still empty, DuckDB table."""
         return dataclasses.replace(self, id=table_id, stored=None)

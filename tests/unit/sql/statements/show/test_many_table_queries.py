@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pickle
+
 import pymysql
 import pytest
 
@@ -50,6 +52,13 @@ def describe(connection, sql):
     with connection.cursor() as cursor:
         cursor.execute(sql)
         return cursor.fetchall(), cursor.description, cursor.warning_count
+
+
+def test_a_described_table_can_be_sent_to_the_replication_process(server, connection):
+    for view in ("columns", "tables", "statistics", "table_constraints"):
+        query(connection, f"SELECT * FROM information_schema.{view} WHERE table_schema = 'd'")
+    table = server.services.engine.catalog.tables["d", "t1"]
+    assert pickle.loads(pickle.dumps(table)) == table
 
 
 @pytest.mark.parametrize(
