@@ -28,7 +28,10 @@ _NAMES_SECRET = re.compile(r"(?:PASSWORD|PASSWD|AUTHENTICATION_STRING)[`\"]?\Z")
 #: These don't match in an application's list of columns such as `password`, `created_at`.
 _PASSWORD_OUTSIDE_LIST = re.compile(r'pass?w(?!ord[`"]?,)')
 _CREATE_OR_ALTER = re.compile(r"create\b|alter\b")
-_EQUALS_EMPTY = re.compile(r"= ?''(?!')")
+_EQUALS_EMPTY = re.compile(r"(?:=|<>)\s*''(?!')")
+#: MediaWiki names the calling method in a comment.
+_METHOD_COMMENT = re.compile(r"/\* [\w\\]+::\w+")
+_COLUMN_WITHOUT_VALUE = re.compile(r'passw\w{0,64}+[`"]?(?:,|\s+(?:as|from)\b|\s*!?= null\b)')
 #: Tokenizing a longer text would delay the event loop.
 _MAX_CHECKED_CHARS = 16 << 10
 
@@ -74,9 +77,10 @@ def has_password(text: str, backslash_escapes: bool, ansi_quotes: bool) -> bool:
     """Return True if `text` or a parameter of it may have a password that isn't empty. A long text is only searched."""
     if not _may_have_password(text):
         return False
-    if len(text) > _MAX_CHECKED_CHARS:
-        return True
-    text = _EQUALS_EMPTY.sub("= NULL", text).replace("?", " 0 ")
+    is_long = len(text) > _MAX_CHECKED_CHARS
+    text = _EQUALS_EMPTY.sub("= NULL", _METHOD_COMMENT.sub("/* ", text)).replace("?", " 0 ")
+    if is_long:
+        return _may_have_password(_COLUMN_WITHOUT_VALUE.sub(" ", text.lower()))
     return mask_statement(text, 0, backslash_escapes, ansi_quotes) != text
 
 
