@@ -19,6 +19,7 @@ import uvloop
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.passwords import native_auth_string, sha2_auth_string
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.server import SqlServer
@@ -93,7 +94,7 @@ class FakeServices:
     statements: StatementRecorder = field(default_factory=StatementRecorder)
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
     shapes: ShapeList = field(default_factory=ShapeList)
-    engine: Any = field(default_factory=lambda: SimpleNamespace(is_writer=False))
+    engine: Any = field(default_factory=lambda: SimpleNamespace(is_writer=False, catalog=Catalog()))
     cluster: FakeCluster = field(default_factory=FakeCluster)
     logins: LoginControls = field(default_factory=lambda: LoginControls(lambda _: 0))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import struct
+import time
 from typing import NamedTuple
 
 from aurora_mysql.errors import ER, MySQLError
@@ -25,6 +26,7 @@ from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.folded_statements import ClientCommand
 from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.executor.programs.advance_steps import compile_programs
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
 
 log = logging.getLogger(__name__)
@@ -56,7 +58,7 @@ class _Session(NamedTuple):
 
 
 class ShapePlanner:
-    """Fills the plan cache, the text cache, the core's statements and the answers to PREPARE."""
+    """Fills the plan cache, the text cache, the core's statements, their stored programs and the answers to PREPARE."""
 
     def __init__(self, executor: Executor) -> None:
         self._executor = executor
@@ -105,7 +107,11 @@ class ShapePlanner:
 
 async def _plan(session: _Session, sample: Sample) -> None:
     refuse_if_quarantined()
-    await (_plan_prepared(session, sample) if sample.execution else _plan_query(session, sample))
+    executor, ctx = session.executor, session.ctx
+    deadline_s = time.monotonic() + _TIMEOUT_S / 2  # a shape with long programs stays in the list
+    with executor.programs.collecting_uses(ctx) as uses:
+        await (_plan_prepared(session, sample) if sample.execution else _plan_query(session, sample))
+        await compile_programs(executor, executor.planning.memory, ctx, uses, deadline_s)
 
 
 async def _plan_query(session: _Session, sample: Sample) -> None:

@@ -7,6 +7,9 @@ from collections.abc import Hashable
 from functools import lru_cache
 from typing import NamedTuple
 
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import fold_name
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.shape_list import MAX_SHAPES, Sample, SessionKind, Shape, hash_pattern, hash_value
@@ -16,14 +19,16 @@ from aurora_mysql.sql.statements.transactions.statements import reads_lock
 
 _MAX_SAMPLE_BYTES = 64 << 10
 _MAX_SIGHTINGS = 2 * MAX_SHAPES
-_VARIABLE_NAMES = (*SETTING_NAMES, "character_set_client", "character_set_results")
+_VARIABLE_NAMES = (*SETTING_NAMES, "character_set_client", "character_set_results", "transaction_isolation")
 #: Other statements are cheap to plan, and may contain passwords.
 _LISTED_TYPE = re.compile(
-    r"(?:[\s(]|/\*(?!!).*?\*/|(?:--|#)[^\n]*\n)*+(?:SELECT|WITH|TABLE|INSERT|REPLACE|UPDATE|DELETE|SHOW)\b",
+    r"(?:[\s(]|/\*(?!!).*?\*/|(?:--|#)[^\n]*\n)*+(?:(?:SELECT|WITH|TABLE|INSERT|REPLACE|UPDATE|DELETE|SHOW)\b"
+    r"|CALL\s+(?:(?P<database>[\w$]+|`[^`]+`)\.)?(?P<procedure>[\w$]+|`[^`]+`)\s*(?:[(;]|\Z))",
     re.IGNORECASE | re.DOTALL,
 )
 #: Applications call these functions so that a key or a password is not stored.
 _TAKES_SECRET = re.compile(r"aes_(?:en|de)crypt|(?:md5|sha[12]?|password_strength)`?\s*(?:\(|/\*)")
+_SECRET_NAME = re.compile(r"passw|pwd|secret|identified|\brds_")
 #: Stands for the id of a shape that had a secret, so that its later commands are not searched again.
 _UNLISTED = b"unlisted"
 
@@ -43,7 +48,7 @@ def record_shape(
 ) -> None:
     """Count a command that has reached Python, and list its shape at the second execution."""
     ctx = client.ctx
-    if sighting is None or len(sql) + len(execution) > _MAX_SAMPLE_BYTES or not _LISTED_TYPE.match(sql):
+    if sighting is None or len(sql) + len(execution) > _MAX_SAMPLE_BYTES or not (start := _LISTED_TYPE.match(sql)):
         return
     shapes = client.server.services.shapes
     locks = reads_lock(client.server.services, ctx)
@@ -63,6 +68,8 @@ def record_shape(
     if _TAKES_SECRET.search(sql.lower()) or has_password(sql, ctx.settings.backslash_escapes, ctx.settings.ansi_quotes):
         shapes.sightings[seen] = _UNLISTED
         return
+    if start["procedure"] and not _may_list_call(start, ctx.database, client.server.services.engine.catalog):
+        return
     if not (execution or _is_one_statement(sql, ctx.settings.backslash_escapes)):
         return
     variables = tuple((name, ctx.variables[name]) for name in _VARIABLE_NAMES if name in ctx.variables)
@@ -77,6 +84,19 @@ def record_shape(
         shapes.add(shape)
     else:
         shapes.add_candidate(shape)
+
+
+def _may_list_call(start: re.Match[str], database: str, catalog: Catalog) -> bool:
+    """Return True for the CALL of a user's procedure, unless its definition suggests that it takes a secret."""
+    database = fold_name((start["database"] or database).strip("`"), catalog)
+    routine = catalog.routines.get((database, "PROCEDURE", start["procedure"].strip("`").lower()))
+    return routine is not None and database.lower() != "mysql" and not _may_take_secret(routine)
+
+
+@lru_cache(maxsize=256)
+def _may_take_secret(routine: Routine) -> bool:
+    text = f"{routine.name} {routine.parameters} {routine.body}".lower()
+    return bool(routine.parameters.strip() and (_SECRET_NAME.search(text) or _TAKES_SECRET.search(text)))
 
 
 @lru_cache(maxsize=256)

@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import suppress
 from copy import copy
 from decimal import Decimal
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.core import _native
 from aurora_mysql.core.programs.commands import Action, Description, Kind
 from aurora_mysql.engine.ordering import MAX_BYTES
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
@@ -26,7 +29,7 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.variable_references import referenced_names
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.call import enter_procedure, resolve_call
-from aurora_mysql.sql.routines.compiled import Link, build_links, get_runner
+from aurora_mysql.sql.routines.compiled import CompiledProgram, Link, build_links, get_runner
 from aurora_mysql.sql.routines.function import link_function
 from aurora_mysql.sql.routines.local_expressions import try_parse_local
 from aurora_mysql.sql.routines.program import routine_program
@@ -53,6 +56,7 @@ _LITERAL_KINDS: dict[type, Kind | None] = {
 #: The keywords that may be arguments of a CALL. Their values follow its literals.
 CALL_CONSTANTS = {"NULL": None, "FALSE": 0, "TRUE": 1}
 _RESULT_CHARSETS = ("utf8mb4", "utf8mb3")
+_PlanWithProgram = UpdatePlan | DeletePlan | RowQuery | LockingQuery | LockedPageQuery
 
 
 class Command(NamedTuple):
@@ -77,6 +81,8 @@ def build_command(
 
     Without a `charset`, a stored program takes the rows.
     """
+    if ctx.client.is_background:
+        look_up_programs(plan, ctx)
     max_byte = find_max_byte(ctx, charset or "utf8mb4")
     require(all(type(value) in _LITERAL_KINDS for value in params), PythonReason.DATA_TYPE)
     action, program, writes = _describe_action(plan, ctx, is_binary=is_binary, is_sent=charset is not None)
@@ -106,6 +112,8 @@ def build_call(
 ) -> Command:
     """Return the command for a CALL with the literals `params`. It depends on those that are part of an expression."""
     routine, arguments = resolve_call(statement, ctx, services.engine.catalog)
+    if ctx.client.is_background:
+        look_up_procedure(routine, services, ctx)  # its body is compiled even if only Python can run the CALL
     program, numbers = routine_program(routine), {index: number for number, index in enumerate(statement.literals)}
     require(all(parameter.mode == "IN" for parameter in program.parameters), PythonReason.STORED_PROGRAM)
     require(len(numbers) == len(params) and all(type(one) in _LITERAL_KINDS for one in params), PythonReason.DATA_TYPE)
@@ -125,8 +133,7 @@ def build_call(
         expressions.append(compiled.program.native)
         pinned.update(numbers[index] for index in span if index in numbers)
         documents[at] = compiled.is_json
-    with enter_procedure(routine, ctx, services.engine.catalog):
-        links = [Link({"Call": ""}, documents, get_runner(services).programs.find(ctx, program))]
+    links = [Link({"Call": ""}, documents, look_up_procedure(routine, services, ctx))]
     description: Description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
         "max_byte": find_max_byte(ctx, "utf8mb4"),
@@ -135,6 +142,28 @@ def build_call(
     }
     native = _native.Plan(None, [], json.dumps(description), build_links(links), expressions)
     return Command(native, frozenset(pinned), frozenset(), links)
+
+
+def look_up_procedure(routine: Routine, services: InstanceServices, ctx: SessionContext) -> CompiledProgram:
+    with enter_procedure(routine, ctx, services.engine.catalog):
+        return get_runner(services).programs.find(ctx, routine_program(routine))
+
+
+def look_up_programs(plan: Plan, ctx: SessionContext) -> None:
+    """Look up a plan's functions and triggers as its execution on a writer would, for `collecting_uses`."""
+    writes: Sequence[WritePlan] = ()
+    if isinstance(plan, InsertPlan | UpdatePlan | DeletePlan):
+        writes = [plan.target] if isinstance(plan, InsertPlan) else plan.targets
+    program = plan.program if isinstance(plan, _PlanWithProgram) else None
+    stack, before = ctx.call_stack, ctx.call_stack.locks_program_reads
+    if not ctx.is_in_substatement:
+        locks_sources = ctx.get_variable("transaction_isolation") in ("REPEATABLE-READ", "SERIALIZABLE")
+        stack.locks_program_reads = plan.writes and locks_sources
+    try:
+        with suppress(MySQLError):  # An execution reports the error if it invokes that program.
+            _link_programs(plan, program, writes, ctx)
+    finally:
+        stack.locks_program_reads = before
 
 
 def _compile_argument(
@@ -185,10 +214,7 @@ def _describe_action(
     if isinstance(plan, InsertPlan):
         require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
         return "Insert", None, [plan.target]
-    if (
-        not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery | LockedPageQuery)
-        or plan.program is None
-    ):
+    if not isinstance(plan, _PlanWithProgram) or plan.program is None:
         raise NotNativeError(PythonReason.CLAUSE)
     if isinstance(plan, RowQuery | LockingQuery | LockedPageQuery):
         if not is_sent:

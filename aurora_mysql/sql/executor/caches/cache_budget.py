@@ -148,6 +148,10 @@ class CacheBudget:
         return self._total.bytes
 
     @property
+    def max_entry_bytes(self) -> int:
+        return self._min_trial_bytes
+
+    @property
     def has_room(self) -> bool:
         """True while a few more entries would evict nothing from the main queue."""
         return self._main_total.bytes < self._limit_bytes - 2 * self._min_trial_bytes
@@ -164,7 +168,7 @@ class CacheBudget:
     def add(self, entry: Entry, *, on_trial: bool = False) -> None:
         """Charge an entry that its cache has just stored, and evict others to make room. Discard a huge one."""
         parts = tuple(entry.list_parts())
-        if entry.size_bytes + sum([part.size_bytes for part in parts]) > self._min_trial_bytes:
+        if entry.size_bytes + sum([part.size_bytes for part in parts]) > self.max_entry_bytes:
             entry.discard()
             return
         self._append(entry, parts, on_trial=on_trial)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import contextmanager
+from copy import deepcopy
 from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
@@ -58,6 +60,23 @@ class _StepPlan:
         return Ok()
 
 
+class ProgramUse:
+    """The context in which a session has looked up a program: its definer, database, sql_mode and callers."""
+
+    def __init__(self, ctx: SessionContext, rows: TriggerRows | None) -> None:
+        self.rows = rows
+        self._context = ctx.user, ctx.roles, ctx.database, deepcopy(ctx.call_stack)
+        self._variables = ctx.variables
+
+    def restore(self, ctx: SessionContext) -> None:
+        """Return to that context. It must be the same session, because `rows` checks that session's privileges."""
+        ctx.user, ctx.roles, ctx.database, ctx.call_stack = self._context
+        ctx.replace_variables(self._variables)
+
+
+ProgramUses = dict[CompiledProgram, ProgramUse]
+
+
 class ProgramCache:
     """Implements `ProgramCompiler`. It belongs to the event loop, and is a part of the plan caches' budget.
 
@@ -76,6 +95,8 @@ class ProgramCache:
         self._globals = self._read_globals()
         services.variables.watch(self._follow_globals)
         self._formats: dict[Hashable, ResultFormat] = {}
+        #: The results of :meth:`collecting_uses`, by the `id` of the session.
+        self._uses: dict[int, ProgramUses] = {}
 
     def _read_globals(self) -> dict[str, Value]:
         return {name: self._services.variables.global_value(name) for name in _GLOBAL_VARIABLES}
@@ -90,6 +111,14 @@ class ProgramCache:
     def add_result_format(self, ctx: SessionContext, results: ResultFormat) -> None:
         """Learn how the session layer encodes columns for sessions with these character sets."""
         self._formats[_list_charsets(ctx)] = results
+
+    @contextmanager
+    def collecting_uses(self, ctx: SessionContext) -> Iterator[ProgramUses]:
+        """Collect the session's first lookup of each program during the block."""
+        try:
+            yield self._uses.setdefault(id(ctx), {})
+        finally:
+            del self._uses[id(ctx)]
 
     def find(
         self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None, cursors: Hashable = None
@@ -109,6 +138,8 @@ class ProgramCache:
             compiled.size_bytes = 4 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions)
         if self._recent.get(key) is not compiled:
             self._recent.put(key, compiled, ENTRY_BYTES)
+        if (uses := self._uses.get(id(ctx))) is not None and compiled not in uses:
+            uses[compiled] = ProgramUse(ctx, rows)
         return compiled
 
     def _make_dependencies(self, ctx: SessionContext) -> Dependencies:
@@ -149,12 +180,14 @@ class ProgramCache:
             step = await compiler.compile(compiled.program.flow.instructions[key[0]].task)
         except (NotNativeError, MySQLError, RecursionError) as reason:  # The plain statement reports an error.
             log.debug("an instruction of a stored program runs in Python: %s", type(reason).__name__)
-            if isinstance(reason, MySQLError):  # any new object may be the one that is missing
-                compiled.dependencies.add_catalog(catalog)
+            if isinstance(reason, MySQLError) and not ctx.client.is_background:
+                compiled.dependencies.add_catalog(catalog)  # any new object may be the one that is missing
         except Exception:
             log.exception("an instruction of a stored program can't be compiled, and keeps running in Python")
         finally:
             step, ctx.warnings = None if ctx.warnings else step, warnings
+        if ctx.client.is_background and (step is None or compiled.is_on_writer != self._services.engine.is_writer):
+            return  # Only an invocation decides that Python runs an instruction.
         values = ctx.user_variables.native
         is_missing = compiled.native.find_variant(*key, values) is None  # Another session may have been faster.
         if is_missing and not ctx.kill_query and self._services.engine.catalog is catalog:

@@ -252,7 +252,8 @@ class StepCompiler:
         fixed = command.pinned | command.sized | cached.pinned_params | cached.sized_params
         require(all(numbers[at] is None for at in fixed), PythonReason.LITERAL)
         if marked and (scanned := _list_scanned(plan)):
-            # Only a literal may allow an index, as the pattern of LIKE does.
+            # Only a literal may allow an index, as the pattern of LIKE does. Only an invocation has the values.
+            require(not ctx.client.is_background, PythonReason.INDEX)
             plain, _ = await planning.plan_any(ctx, self._variables.bind(statement))
             require(scanned <= _list_scanned(plain.plan), PythonReason.INDEX)
         self._add_callees([link.program for link in command.links])

@@ -18,6 +18,8 @@ from aurora_mysql.session.mysql.shape_planner import ShapePlanner
 from aurora_mysql.sql.context.shape_list import RECURRING_AFTER_S
 from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
+from aurora_mysql.sql.executor.programs.steps import StepCompiler
+from aurora_mysql.sql.parse.tokens.password_masking import has_password
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import count_native
 
@@ -26,6 +28,17 @@ SCHEMA = (
     "INSERT INTO t VALUES (1, 'a', NULL, '2020-01-01'), (2, 'b', NULL, '2020-01-02')",
     "CREATE USER app",
     "GRANT SELECT, INSERT, UPDATE, DELETE ON d.* TO app",
+)
+PROGRAMS = (
+    "CREATE TABLE log (n INT PRIMARY KEY, who TEXT)",
+    "INSERT INTO log VALUES (0, '')",  # this loads the table into the row store
+    "CREATE FUNCTION f(n INT) RETURNS INT READS SQL DATA RETURN (SELECT LENGTH(v) FROM t WHERE id = n)",
+    "CREATE TRIGGER g AFTER UPDATE ON t FOR EACH ROW BEGIN DECLARE n INT DEFAULT f(NEW.id) + 9 * NEW.id;"
+    " IF @off IS NULL THEN INSERT INTO log VALUES (n, CONCAT(CURRENT_USER(), USER())); END IF; END",
+    "CREATE TRIGGER h BEFORE INSERT ON log FOR EACH ROW SET NEW.n = NEW.n * 2",
+    "CREATE PROCEDURE q(n INT, OUT m INT) BEGIN UPDATE t SET v = CONCAT(v, '+') WHERE id = n; SET m = f(n); END",
+    "CREATE PROCEDURE p(n INT) BEGIN CALL q(n, n); IF n < 0 THEN DELETE FROM missing; END IF; SELECT n; END",
+    "GRANT EXECUTE ON d.* TO app",
 )
 SETTINGS = {
     "default": (),
@@ -162,6 +175,91 @@ def test_a_write_with_a_trigger_reaches_the_core_after_a_promotion(old, new):
     assert query(new.admin, "SELECT v FROM t WHERE id = 1") == [("a++++",)]
 
 
+def define(nodes, *statements):
+    for node in nodes:
+        for sql in statements:
+            query(node.admin, sql)
+
+
+@pytest.mark.parametrize("isolation", ["REPEATABLE-READ", "READ-COMMITTED"])
+def test_stored_programs_are_compiled_without_running(old, new, monkeypatch, isolation):
+    texts = ("CALL p(1)", "CALL d.`q`(2, @m)", "UPDATE t SET v = 'x' WHERE id = 2", "SELECT f(id) FROM t WHERE id = 1")
+
+    def run(node):
+        with node.server.connect(user="app", init_command=f"SET transaction_isolation = '{isolation}'") as connection:
+            return [query(connection, sql) for sql in (*texts, "INSERT INTO log SELECT id, v FROM t", "TABLE log")]
+
+    define((old, new), *PROGRAMS)
+    first = run(old)
+    query(old.admin, "DELETE FROM log")
+    run(old)
+    engine = new.server.services.engine
+    new.server.call(engine.become_reader)
+    new.learn(old)
+    new.plan()
+    with pytest.raises(pymysql.MySQLError, match="1836"):
+        new.repeat("CALL p(1)", user="app")
+    new.server.volume.log = new.server.call(lambda: engine.become_writer(new.server.volume))
+    new.plan()
+    tasks, built, compile_task = [], new.count("built"), StepCompiler.compile
+    monkeypatch.setattr(StepCompiler, "compile", lambda self, task: tasks.append(task) or compile_task(self, task))
+    assert (run(new), tasks, new.count("built")) == (first, [], built)
+
+
+def test_the_first_prepared_call_runs_in_the_core(old, new):
+    define((old, new), "CREATE PROCEDURE p(n INT) UPDATE t SET v = CONCAT(v, '+') WHERE id = n")
+    define((old, new), "GRANT EXECUTE ON d.* TO app")
+    options = {"user": "app", "database": "d", "autocommit": True, "use_pure": True, "ssl_disabled": True}
+    for node in (old, old, new):
+        new.learn(old)
+        new.plan(QUIET_S)
+        with mysql.connector.connect(host="127.0.0.1", port=node.server.port, **options) as connection:
+            before = count_native(node.server), node.count("built")
+            connection.cursor(prepared=True).execute("CALL p(%s)", (1,))
+    assert (count_native(new.server) - 1, new.count("built")) == before
+    assert query(new.admin, "SELECT v FROM t WHERE id = 1") == [("a+",)]
+
+
+def test_compiled_programs_fail_as_on_first_use(old, new):
+    define(
+        (old, new),
+        "CREATE USER weak",
+        "GRANT TRIGGER, EXECUTE ON d.* TO weak",
+        "CREATE DEFINER = weak TRIGGER g BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = 'x'",
+        "CREATE TRIGGER h AFTER DELETE ON t FOR EACH ROW DELETE FROM t WHERE id = 2",
+        "CREATE DEFINER = weak PROCEDURE p() SELECT v FROM t WHERE id = 1",
+        "CREATE DEFINER = nobody PROCEDURE q() SELECT 1",
+    )
+    texts = ("UPDATE t SET b = 'b' WHERE id = 1", "DELETE FROM t WHERE id = 1", "CALL p", "CALL q()")
+
+    def list_errors(node):
+        errors = []
+        for sql in texts:
+            with pytest.raises(pymysql.MySQLError) as raised:
+                node.repeat(sql)
+            errors.append(raised.value.args)
+        return errors
+
+    first, _ = list_errors(old), list_errors(old)
+    assert [errno for errno, _ in first] == [1143, 1442, 1142, 1449]
+    new.learn(old)
+    new.plan()
+    assert (len(new.shapes), list_errors(new)) == (3, first)
+
+
+def test_calls_that_may_have_secrets_are_not_listed(old):
+    define(
+        (old,),
+        "CREATE PROCEDURE p(a TEXT) DO a",
+        "CREATE PROCEDURE q(a TEXT) DO SHA2(a, 256)",
+        "CREATE PROCEDURE r(new_password TEXT) DO 1",
+    )
+    for sql in ("CALL p('a')", "CALL q('a')", "CALL r('a')", "CALL `mysql`.rds_show_configuration()"):
+        old.repeat(sql)
+    old.repeat("CALL rds_show_configuration", init_command="USE mysql")
+    assert [shape.sample.sql for shape in old.shapes] == ["CALL p('a')"]
+
+
 def test_planning_runs_and_records_nothing(old, new):
     old.repeat("REPLACE INTO t (id, v) VALUES (9, 'planted')")
     old.repeat("SELECT GET_LOCK('planted', 0)")
@@ -215,6 +313,14 @@ def test_the_passwords_of_applications_are_not_listed(old):
                     cursor.fetchall()
     listed = {shape.sample.sql.partition("WHERE ")[2] for shape in old.shapes if "logins" in shape.sample.sql}
     assert listed == {"password = '' AND sha = 'x'", "password = '' AND sha = ?"}
+
+
+@pytest.mark.parametrize("column_count", [1, 2000])
+def test_naming_a_password_column_is_no_secret(column_count):
+    columns = "`u`.`a` AS `u_a`, " * column_count + "`u`.`password`, passwd, `u`.`password` AS `u_password`"
+    start = rf"SELECT /* Auth\LocalPasswordProvider::test */ {columns} FROM u WHERE name = 'a' AND post_password"
+    ends = ("= ''", "<> ''", "!=  ''", "= 'x'", "<> ?", "= '''x'")
+    assert [has_password(f"{start} {end}", True, False) for end in ends] == [False] * 3 + [True] * 3
 
 
 def test_an_endless_plan_is_interrupted_and_leaves_the_list(old, monkeypatch):
