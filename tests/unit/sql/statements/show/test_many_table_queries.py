@@ -57,6 +57,7 @@ def describe(connection, sql):
 def test_a_described_table_can_be_sent_to_the_replication_process(server, connection):
     for view in ("columns", "tables", "statistics", "table_constraints"):
         query(connection, f"SELECT * FROM information_schema.{view} WHERE table_schema = 'd'")
+    query(connection, "SELECT id FROM t1 WHERE p = 1")
     table = server.services.engine.catalog.tables["d", "t1"]
     assert pickle.loads(pickle.dumps(table)) == table
 
