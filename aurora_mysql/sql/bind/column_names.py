@@ -35,6 +35,8 @@ class ColumnNames:
         self._spelled_end = 0
         #: The literals of the marked items must be written in the same way too.
         self.has_fixed_literals = False
+        #: The templates of the items below the outermost SELECT, by their current names.
+        self._inner_templates: dict[str, list[ColumnNameTemplate]] = {}
 
     @cached_property
     def _tokens(self) -> list[Token]:
@@ -97,6 +99,16 @@ class ColumnNames:
             return None
         parts = self._split_at_literals(*self._item_span(spans[position], node))
         return ColumnNameTemplate(parts, uses_value=isinstance(node, exp.Literal) and bool(node.is_string))
+
+    def record_inner_name(self, name: str, template: ColumnNameTemplate | None) -> None:
+        """Record a name that a star or a set operation may pass on. Its literals are pinned, but 01 equals 1."""
+        if template is not None and not template.uses_value and any(isinstance(part, int) for part in template.parts):
+            self._inner_templates.setdefault(name, []).append(template)
+
+    def take_inner_template(self, name: str) -> ColumnNameTemplate | None:
+        """Return the template of the next recorded item that has this name."""
+        templates = self._inner_templates.get(name)
+        return None if not templates else templates.pop(0) if len(templates) > 1 else templates[0]
 
     def mark_spelled(self, select: exp.Expression, position: int) -> None:
         """Record that the result depends on how an item is written."""

@@ -70,6 +70,9 @@ def bind_statement(
     queries.context.found_names, queries.context.runs_calls_first = names, runs_calls_first
     query = queries.query(ast, None)
     plan_ctx.spelling = plan_ctx.spelling or queries.column_names.make_spelling()
+    for position, column in enumerate(query.columns):
+        if (template := queries.column_names.take_inner_template(column.name)) is not None:
+            plan_ctx.headings.setdefault(position, template)
     if plan_ctx.bound_queries is not None:
         plan_ctx.bound_queries.append((query.row_form, queries.planner))
     return BoundStatement(queries, query)

@@ -58,13 +58,15 @@ def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_pos
     name = names.name_of(node, position, item)
     if not (isinstance(named_part(item), exp.Column) or _has_unused_names(node) or plan_ctx.single_use):
         names.mark_spelled(node, position)
-        pattern = names.template_of(node, position, item) if node is queries.top else None
-        if pattern is None:
+        pattern = names.template_of(node, position, item)
+        if pattern is None or node is not queries.top:
             plan_ctx.pin_literals(item)
             if any(LIFTED_BYTES in part.meta for part in list_nodes(item)):
                 # The text cache can't tell x'4A' from 0x4A.
                 names.has_fixed_literals = True
                 plan_ctx.rewrites_literals = True
+            else:
+                names.record_inner_name(name, pattern)
         elif any(isinstance(part, int) for part in pattern.parts):
             plan_ctx.headings[output_position] = pattern
     return name
