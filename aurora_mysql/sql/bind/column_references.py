@@ -20,6 +20,7 @@ from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.functions.aggregates import contains_window
 from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
@@ -39,7 +40,8 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
         raise mysql_error(ER.PARSE_ERROR, "*", 1)
     context, name, table = binder.context, node.name, node.table
     if is_bare_call(node) or (is_bare_word(node) and find_column(context, node, scope) is None):
-        return bind_call(binder, FUNCTIONS[name.lower()], [])
+        with context.plan_ctx.needs.use_context(get_security_context(node)):
+            return bind_call(binder, FUNCTIONS[name.lower()], [])
     if not table and scope.alias_first and not scope.aggregate_depth and name.lower() in scope.aliases:
         column = None if scope.group is None or not scope.group.nodes else scope.find(name, "", "")
         if column is None or scope.group is None or not scope.group.has(column):

@@ -35,6 +35,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase, BoundSubquery
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.column_coercion import is_internal_call
@@ -173,6 +174,9 @@ def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bound
     if is_aggregate_name(name):
         return bind_aggregate(binder, node, scope)
     if (function := find_function(node)) is not None:
+        if name == "current_user":
+            with binder.context.plan_ctx.needs.use_context(get_security_context(node)):
+                return bind_function(binder, function, node, scope)
         return bind_function(binder, function, node, scope)
     if name == "row" and len(node.expressions) > 1:
         raise mysql_error(ER.OPERAND_COLUMNS, 1)

@@ -52,7 +52,13 @@ def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> Boun
 @binds_call(*SESSION_VALUES)
 def _bind_value(binder: Binder, e: FunctionCall) -> BoundExpr:
     reader, is_system_constant = SESSION_VALUES[e.operation]
-    result = _bind_read(e, reader(binder.context.plan_ctx))
+    plan_ctx = binder.context.plan_ctx
+    if e.operation == "current_user" and (definer := plan_ctx.needs.security_ctx.account) is not None:
+        account = "@".join(definer)
+        result: BoundExpr = bind_session_value(e.operation, lambda *_: account, e.type)
+        result.row_form = tree.Constant(e.type, value=account)
+    else:
+        result = _bind_read(e, reader(plan_ctx))
     result.is_system_constant = is_system_constant
     return result
 

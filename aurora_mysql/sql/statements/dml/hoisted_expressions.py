@@ -22,6 +22,7 @@ from aurora_mysql.sql.context.required_privileges import (
     set_security_context,
 )
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.parse.grammar.operands import is_bare_word
 from aurora_mysql.sql.parse.joins import list_joins, list_tables
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
 from aurora_mysql.sql.statements.dml.earlier_rows import EarlierRows
@@ -119,6 +120,8 @@ def _expand_view(view: View, node: exp.Table, plan_ctx: PlanContext) -> exp.Expr
     _name_items(query, view.definition, plan_ctx)
     actor = (get_security_context(node) or INVOKER).enter_view(view)
     view_ctx = replace(plan_ctx, database=view.database)
+    for call in filter(is_bare_word, query.find_all(exp.Column)):
+        set_security_context(call, actor)
     for named in list(query.find_all(exp.Table, exp.Anonymous)):
         set_security_context(named, actor)
         if called_function(named, view_ctx) is not None:

@@ -24,6 +24,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
+from aurora_mysql.sql.parse.grammar.operands import is_bare_word
 from aurora_mysql.sql.parse.joins import list_joins, list_tables
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes
@@ -157,7 +158,7 @@ def _flatten(
     subqueries = [query for query in select.find_all(exp.Select) if query is not select]
     taken.update(node.alias_or_name.lower() for query in subqueries for node in iter_table_nodes(query))
     flat, parts = FlattenedView(views=[(view, caller)]), []
-    for named in select.find_all(exp.Table, exp.Anonymous):
+    for named in (*select.find_all(exp.Table, exp.Anonymous), *filter(is_bare_word, select.find_all(exp.Column))):
         set_security_context(named, actor)
     for node in nodes:
         key, part = (node.text("db"), node.name), None

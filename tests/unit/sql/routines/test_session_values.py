@@ -168,3 +168,14 @@ def test_case_reads_its_variable_before_a_branch_assigns_it(run):
     run("CREATE FUNCTION advance() RETURNS INT NO SQL BEGIN SET @n = @n + 1; RETURN @n; END")
     run("CREATE PROCEDURE p() CASE @n WHEN advance() THEN SELECT 'new'; WHEN 0 THEN SELECT 'old'; END CASE")
     assert [run("SET @n = 0", "CALL p()") for _ in range(3)] == [[("old",)]] * 3
+
+
+@pytest.mark.parametrize("call", ["CURRENT_USER()", "CURRENT_USER"])
+def test_current_user_in_a_view_is_its_definer(run, call):
+    run("CREATE USER IF NOT EXISTS author", "GRANT SELECT, UPDATE ON *.* TO author")
+    for security, expected in (("DEFINER", 3), ("INVOKER", 0)):
+        select = f"SELECT * FROM items WHERE {call} = 'author@%'"
+        run(f"CREATE OR REPLACE DEFINER = author SQL SECURITY {security} VIEW own AS {select}")
+        with run.connection.cursor() as cursor:
+            for sql in ("SELECT * FROM own", "UPDATE own SET n = n + 1") * 3:
+                assert cursor.execute(f"{sql} WHERE {call} <> 'author@%'") == expected
