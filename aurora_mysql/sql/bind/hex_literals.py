@@ -13,7 +13,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 _BINARY_TYPES = frozenset(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"))
 
 
-def restore_hex_literals(tree: exp.Expression, indexes: Mapping[int, bool], plan_ctx: PlanContext) -> None:
+def restore_hex_literals(tree: exp.Expression, indexes: Mapping[int, str], plan_ctx: PlanContext) -> None:
     """Restore and pin the literals at `indexes`, except those that are compared with or assigned to binary columns.
 
     If the name of a compared column doesn't show its type, as in a view, the binder decides.

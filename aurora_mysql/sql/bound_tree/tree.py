@@ -139,6 +139,8 @@ class Unsupported(Expr):
 @dataclass(slots=True, eq=False, kw_only=True)
 class Constant(Expr):
     value: Value
+    #: The value is the bytes of a placeholder. As a number they are read like text, unlike a hexadecimal literal.
+    is_bound: bool = False
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

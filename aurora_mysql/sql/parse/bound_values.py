@@ -9,10 +9,15 @@ from dataclasses import replace
 from decimal import Decimal
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.created_columns import list_created_items
-from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, find_decimal_kind, to_literal
+from aurora_mysql.sql.parse.tokens.statement import (
+    PARAMETERIZED_STATEMENTS,
+    BoundBytes,
+    Statement,
+    find_decimal_kind,
+    to_literal,
+)
 from aurora_mysql.sql.parse.typed_literals import call_for
 from aurora_mysql.sql.result import Value
 
@@ -77,7 +82,7 @@ def to_literals(values: Sequence[Value], *, has_cells: bool) -> list[Value]:
 
 def _to_literal(value: Value, has_cells: bool) -> Value:
     if isinstance(value, bytes):
-        return BytesLiteral(value) if has_cells else value.hex()
+        return value if has_cells else value.hex()
     if isinstance(value, dt.date | dt.timedelta):
         return to_literal(value)[1]
     if has_cells or not isinstance(value, int | float | Decimal) or value >= 0:
@@ -142,6 +147,9 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
         if index in created and (declared := _choose_column_type(value)):
             tokens[index] = f"{call_for(declared)}({tokens[index]})" + ("" if created[index] else " AS `?`")
             continue
+        if isinstance(value, bytes) and len(value) <= _MAX_CACHED_BYTES:
+            # The arguments of CALL are parsed from their text, which would lose the mark.
+            tokens[index] = f"_binary {tokens[index]}" if statement.type == "CALL" else BoundBytes(tokens[index])
         is_compared = marks_numbers and bound_kind and not _COMPARISONS.isdisjoint(tokens[index - 1 : index + 2])
         if bound_kind == "s" or is_compared or (isinstance(value, int) and value >= 0 and index in positional):
             tokens[index] = BoundText.mark(tokens[index], number)

@@ -23,7 +23,7 @@ from aurora_mysql.sql.parse.rewrites.lifted_values import (
 )
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
-from aurora_mysql.sql.parse.tokens.statement import Statement, join_with_hints
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, join_with_hints
 from aurora_mysql.sql.result import Value
 
 #: The prefixes of hexadecimal literals. Some identifiers also start with ``0x``.
@@ -42,7 +42,7 @@ class Fingerprint:
     of a value. Comparing the values can't show that, because -0 equals 0.
 
     `placeholders` has the number of the ``?`` that a `BoundText` has replaced, by the parameter's index. `hex_params`
-    says for the index of each lifted hexadecimal literal whether it had _binary.
+    has one of HEX_KINDS for the index of each lifted hexadecimal literal.
     """
 
     key: str
@@ -56,7 +56,7 @@ class Fingerprint:
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
     placeholders: dict[int, int] = field(default_factory=dict)
-    hex_params: dict[int, bool] = field(default_factory=dict)
+    hex_params: dict[int, str] = field(default_factory=dict)
     sample: Sample | None = None
 
 
@@ -176,12 +176,12 @@ def _extract_literals(statement: Statement) -> Fingerprint:
     params: list[Value] = []
     kinds: list[str] = []
     positions: list[int] = []
-    placeholders, hex_params = dict[int, int](), dict[int, bool]()
+    placeholders, hex_params = dict[int, int](), dict[int, str]()
     for index, (kind, value) in literals.items():
         if kind == "p":
             kind, value = "s", ""
         elif kind in HEX_KINDS:
-            hex_params[len(params)] = kind == HEX_KINDS[1]
+            hex_params[len(params)] = kind
         elif isinstance(token := tokens[index], BoundText):
             placeholders[len(params)] = token.number
         tokens[index] = "?" + kind
@@ -198,7 +198,10 @@ def _extract_literals(statement: Statement) -> Fingerprint:
 def _make_key(statement: Statement, tokens: list[str]) -> str:
     """Return the tokens with the hints that affect the plan. Others, such as time limits, may vary with each call."""
     has_plan_hints = statement.hints and any(any(parse_plan_hints(comment)) for _, comment in statement.hints)
-    return join_with_hints(tokens) if has_plan_hints else " ".join(tokens)
+    key = join_with_hints(tokens) if has_plan_hints else " ".join(tokens)
+    if "'" in key and (bound := [at for at, token in enumerate(tokens) if isinstance(token, BoundBytes)]):
+        key += f" {bound}"  # They must not share the plan of a hexadecimal literal.
+    return key
 
 
 def _find_row_clauses(statement: Statement) -> int | None:
@@ -233,6 +236,7 @@ def _binary_literal_at(statement: Statement, index: int) -> tuple[bytes, int] | 
             value: bytes = BytesLiteral.from_digits(tokens[index][2:].rstrip("'"))
         except ValueError:
             return None
+        value = bytes(value) if isinstance(tokens[index], BoundBytes) else value
     else:
         kind, text = statement.literals.get(index + 1, ("", None))
         if not introduced or kind != "s" or not isinstance(text, str):

@@ -20,7 +20,7 @@ from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.text_patterns import cut_any_length, same_values
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import Statement, encode_in_slices, to_literal
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, encode_in_slices, to_literal
 
 #: Matches the text before the first row.
 _HEAD = re.compile(r"\s*(?:INSERT|REPLACE)\s(?:`[^`]*`|[^`'\"\\#?;/-])*?\bVALUES\s*(?=\()", re.IGNORECASE)
@@ -66,6 +66,7 @@ def try_read_token_rows(statement: Statement) -> Statement | None:
     if (start := _find_several_rows(statement)) is None:
         return None
     texts = [_OPERATORS.get(token, token) if len(token) == 2 else token for token in statement.tokens]
+    texts = [f"_binary {text}" if isinstance(text, BoundBytes) else text for text in texts]
     for at, (kind, value) in statement.literals.items():
         if kind not in _CONSTANT_KINDS:
             return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -65,12 +66,12 @@ class Typed(_HasType):
     @property
     def is_hex_number(self) -> bool:
         """True for a hexadecimal or bit literal that is a number in a numeric context."""
-        return self.type.kind == "binary" and isinstance(self.value, bytes) and len(self.value) <= 8
+        return self.type.kind == "binary" and isinstance(self.value, BytesLiteral) and len(self.value) <= 8
 
     @property
     def is_binary_string(self) -> bool:
         """True if bit operations work on the value's bytes. They take a literal for a number."""
-        return self.type.kind == "binary" and not self.is_literal
+        return self.type.kind == "binary" and not isinstance(self.value, BytesLiteral)
 
     def copy_facts(self) -> dict[str, Any]:
         """Return the keyword arguments that give another `Typed` the same facts."""

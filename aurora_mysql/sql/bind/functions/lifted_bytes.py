@@ -14,14 +14,17 @@ from aurora_mysql.sql.bind.names import find_column
 from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.grammar.cursor import IS_BOUND
 from aurora_mysql.sql.parse.parentheses import row_items
+from aurora_mysql.sql.parse.rewrites.lifted_values import BOUND_HEX, INTRODUCED_HEX
 
 #: The meta key of such a call, and of the literal that is restored from it. Its value is a `LiftedBytes`.
 LIFTED_BYTES = "lifted_bytes"
 
 
 class LiftedBytes(NamedTuple):
-    has_introducer: bool
+    #: One of HEX_KINDS.
+    kind: str
     #: The names of the statement already show that the other column is binary.
     is_beside_binary: bool
 
@@ -75,4 +78,5 @@ def restore_literal(call: exp.Expr, plan_ctx: PlanContext) -> exp.Expression:
     plan_ctx.pin_literals(digits)
     literal = exp.HexString(this=digits.this)
     literal.meta[LIFTED_BYTES] = lifted = call.meta[LIFTED_BYTES]
-    return exp.Introducer(this="_binary", expression=literal) if lifted.has_introducer else literal
+    literal.meta[IS_BOUND] = lifted.kind == BOUND_HEX
+    return exp.Introducer(this="_binary", expression=literal) if lifted.kind == INTRODUCED_HEX else literal

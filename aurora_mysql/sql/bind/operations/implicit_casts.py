@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER
@@ -13,7 +15,7 @@ from aurora_mysql.sql.bind.row_forms import conversions, zero_dates
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery, IntegerRangeCheck
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.tree import Constant, Expr
 from aurora_mysql.sql.functions.scalar.temporal_conversion import derive_precision, list_strings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
@@ -100,6 +102,7 @@ def prepare_operand(binder: Binder, e: BoundExpr) -> BoundExpr:
 def prepare_pair(binder: Binder, a: BoundExpr, c: BoundExpr) -> tuple[BoundExpr, BoundExpr]:
     """Return the sides of a comparison. A YEAR is compared with a constant date's year, or else as YYYY-00-00."""
     a, c = _read_as_date(binder, a, c), _read_as_date(binder, c, a)
+    a, c = read_as_bits(a, c), read_as_bits(c, a)
     if c.type.is_year and not a.type.is_year:
         return prepare_pair(binder, c, a)[::-1]
     if not a.type.is_year or not (c.type.kind in _DATES or (c.is_date_string and not c.may_be_time)):
@@ -107,6 +110,13 @@ def prepare_pair(binder: Binder, a: BoundExpr, c: BoundExpr) -> tuple[BoundExpr,
     if all(one.origin is None and not isinstance(one, BoundSubquery) for one in c.walk()):
         return a, binder.bind_builtin("year", [c])
     return binder.add_row_form(BoundExpr("year_start", SqlType("date", zero=2), (a,)), _make_year_start), c
+
+
+def read_as_bits(e: BoundExpr, other: BoundExpr) -> BoundExpr:
+    """Turn bound bytes that are compared with a BIT into a hexadecimal literal, as MySQL's index lookup reads them."""
+    if other.type.kind == "bit" and isinstance(e.value, bytes) and e.is_binary_string:
+        return replace(e, value=BytesLiteral(e.value), row_form=Constant(e.type, value=e.value))
+    return e
 
 
 def _read_as_date(binder: Binder, e: BoundExpr, column: BoundExpr) -> BoundExpr:
@@ -128,5 +138,5 @@ def prepare_range(binder: Binder, args: Sequence[BoundExpr]) -> list[BoundExpr]:
     """Return the operands of BETWEEN. If one limit is a date, a string is compared with both as a date."""
     e, *limits = args
     if e.type.kind != "string" or not any(one.type.kind in _DATES for one in limits):
-        return list(args)
+        return [e, *(read_as_bits(one, e) for one in limits)]
     return [e, *(cast_implicitly(binder, one, ANY_DATETIME) if one.type.kind == "string" else one for one in limits)]

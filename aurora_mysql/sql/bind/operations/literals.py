@@ -23,6 +23,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.functions.column_coercion import find_variable_type
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET, LITERAL_COLLATION
 from aurora_mysql.sql.parse.fingerprint import measure_literal
+from aurora_mysql.sql.parse.grammar.cursor import IS_BOUND
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -108,7 +109,7 @@ def literal_bytes(node: exp.HexString | exp.BitString) -> bytes:
     digits = str(node.this)
     if isinstance(node, exp.BitString):
         return BytesLiteral(int(digits or "0", 2).to_bytes(max(1, (len(digits) + 7) // 8), "big"))
-    return BytesLiteral.from_digits(digits)
+    return bytes.fromhex(digits) if node.meta.get(IS_BOUND) else BytesLiteral.from_digits(digits)
 
 
 def try_literal_bytes(node: exp.Expression) -> bytes | None:
@@ -158,6 +159,8 @@ def _bind_bytes(binder: Binder, node: exp.HexString | exp.BitString, _: Scope) -
     binder.context.may_mix_strings |= not data.isascii()
     e, text = bind_constant(types.BINARY, bytes(data)), data.decode(errors="replace")
     e.value, e.as_text = data, _bind_text(text) if text.encode() == data else None
+    if node.meta.get(IS_BOUND):
+        e.row_form = tree.Constant(e.type, value=data, is_bound=True)
     return e
 
 

@@ -13,7 +13,7 @@ from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import is_bound_value
 from aurora_mysql.sql.bind.operations import long_lists
-from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range, read_as_bits
 from aurora_mysql.sql.bind.operations.operators import make_logic
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
@@ -201,6 +201,7 @@ def _bind_value_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.
     context, (e,), values = binder.context, subjects, [binder.bind(item, scope) for item in items]
     if not values:
         raise mysql_error(ER.PARSE_ERROR, ")", 1)
+    values = [read_as_bits(value, e) for value in values]
     args, last = [e, *values], values[-1]
     check_mix(context.settings, args, " IN ")
     if not has_list_collation(args):
@@ -216,7 +217,7 @@ def _bind_row_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Ex
     rows = [row_items(item) or () for item in items]
     if any(len(row) != len(subjects) for row in rows):
         raise mysql_error(ER.OPERAND_COLUMNS, len(subjects))
-    values = [binder.bind(item, scope) for row in rows for item in row]
+    values = [read_as_bits(binder.bind(item, scope), subjects[at]) for row in rows for at, item in enumerate(row)]
     for a, c in zip(cycle(subjects), values):
         # In a list of several rows, conflicting collations give way to that of the subject.
         if len(rows) == 1 or not a.type.kind == c.type.kind == "string":

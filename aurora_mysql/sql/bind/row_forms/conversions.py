@@ -96,7 +96,12 @@ def to_number(value: Expr) -> Expr:
             opcodes.Convert.digits(t.scale),
             fallback=zero_dates.make_number_fallback(t.scale),
         )
-    if isinstance(value, tree.Constant) and isinstance(value.value, bytes) and len(value.value) <= 8:
+    if (
+        isinstance(value, tree.Constant)
+        and isinstance(value.value, bytes)
+        and len(value.value) <= 8
+        and not value.is_bound
+    ):
         return tree.Constant(types.UINT, value=int.from_bytes(value.value))
     if members := get_members(t):
         if t.declared is not None and t.declared.name == "set":

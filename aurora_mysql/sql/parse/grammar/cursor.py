@@ -10,6 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED
 from aurora_mysql.sql.parse.tokens.lexer import unescape
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 #: The grammar symbols of tokens that are neither words nor operators.
@@ -21,6 +22,8 @@ _KNOWN_SYMBOLS = _PLACEHOLDERS | {token: token for token in (*RESERVED, *"(),.=<
 _MAX_WORD_LENGTH = 64
 #: The meta key for the offset in the text of a name, call, star or introducer. sqlglot's parser uses the same key.
 OFFSET = "start"
+#: The meta key that is true for a hexadecimal literal that stands for `BoundBytes`.
+IS_BOUND = "is_bound"
 
 _T = TypeVar("_T")
 
@@ -227,7 +230,9 @@ class GrammarCursor:
             digits = token[2:] if token[0] == "0" else token[2:-1]
             if kind is exp.BitString and digits.strip("01"):
                 self.refuse(-1)
-            return kind(this=digits)
+            node = kind(this=digits)
+            node.meta[IS_BOUND] = isinstance(token, BoundBytes)
+            return node
         if token[0] == "-":  # A bound value.
             return make_node(exp.Neg, this=exp.Literal(this=token[1:], is_string=False))
         return exp.Literal(this="0" + token if token[0] == "." else token, is_string=False)

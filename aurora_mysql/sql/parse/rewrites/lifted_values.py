@@ -10,11 +10,12 @@ import re
 from dataclasses import replace
 
 from aurora_mysql.sql.parse.rewrites.list_rewrite import LIST_THRESHOLD, TokenRewriter
-from aurora_mysql.sql.parse.tokens.statement import Statement, parse_number_token
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, parse_number_token
 from aurora_mysql.sql.result import Value
 
-#: The kinds of a lifted hexadecimal literal without and with _binary, until the fingerprint is made.
-HEX_KINDS = ("x", "X")
+#: The kinds of a lifted hexadecimal literal without and with _binary, and of lifted `BoundBytes`.
+PLAIN_HEX, INTRODUCED_HEX, BOUND_HEX = "x", "X", "xb"
+HEX_KINDS = (PLAIN_HEX, INTRODUCED_HEX, BOUND_HEX)
 _HEX = re.compile(r"[xX]'([0-9A-Fa-f]*)'|0x([0-9A-Fa-f]+)")
 _WORDS_BEFORE_HEX = ("WHEN", "THEN", "BETWEEN", "AND", "OR", "WHERE")
 _COMPARISONS = ("=", "<>", "!=", "<", "<=", ">", ">=", "<=>")
@@ -47,7 +48,8 @@ def find_lifted_values(statement: Statement) -> list[tuple[int, int, tuple[str |
         elif match := _HEX.fullmatch(tokens[at]):
             first = at - (tokens[at - 1][:8].lower() == "_binary")
             if tokens[first - 1][-1] in "=<>(," or tokens[first - 1][:8].upper() in _WORDS_BEFORE_HEX:
-                literal = (HEX_KINDS[first < at], match[1] or match[2] or "")
+                kind = INTRODUCED_HEX if first < at else BOUND_HEX if isinstance(tokens[at], BoundBytes) else PLAIN_HEX
+                literal = (kind, match[1] or match[2] or "")
                 found.append((first, at, ("UNHEX", "(", literal, ")")))
     # Thousands of calls would take longer to plan than the constants that they replace.
     return found if statement.sample is not None or len(found) < LIST_THRESHOLD else []

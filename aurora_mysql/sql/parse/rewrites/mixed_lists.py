@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from decimal import Decimal
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes
 from aurora_mysql.sql.result import Value
 
 #: An internal function whose only argument is such a list. The call keeps the planner from taking it for a key value.
@@ -56,7 +57,8 @@ def _read_literal(
     if len(token) > _MAX_BINARY_LENGTH:
         return None
     if (digits := _HEXADECIMAL.fullmatch(token)) is not None:
-        return BytesLiteral.from_digits(digits[1] or digits[2] or ""), index + 1
+        data = BytesLiteral.from_digits(digits[1] or digits[2] or "")
+        return bytes(data) if isinstance(token, BoundBytes) else data, index + 1
     word = token.upper()
     if word == "_BINARY" and tokens[index + 1].upper() != word and index + 2 < len(tokens):
         parsed = _read_literal(tokens, literals, index + 1)

@@ -60,6 +60,12 @@ class HintedKeyword(str):
     comment: str
 
 
+class BoundBytes(str):
+    """The token of the bytes that replaced a placeholder. Unlike a hexadecimal literal, they are always a string."""
+
+    __slots__ = ()
+
+
 def join_with_hints(tokens: list[str]) -> str:
     return " ".join([f"{one} /*+{one.comment}*/" if isinstance(one, HintedKeyword) else one for one in tokens])
 

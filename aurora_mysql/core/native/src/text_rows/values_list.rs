@@ -311,7 +311,7 @@ fn append_value(data: &mut Vec<u8>, value: Value) -> Option<CellKind> {
         Value::Float(number) => append(CellKind::Double, zmij::Buffer::new().format(number).as_bytes()),
         Value::Decimal(digits) => classify(value).and_then(|_| append(CellKind::Decimal, digits)),
         Value::Text(text) => append(CellKind::Text, text),
-        Value::Bytes(bytes) => append(CellKind::Hex, bytes),
+        Value::Bytes(bytes) => append(CellKind::Bytes, bytes),
         _ => append(CellKind::Text, format_bound_time(value)?.as_bytes()),
     }
 }

@@ -28,7 +28,7 @@ IMPLICIT_SQL[ENCRYPTION_MODE] = lambda call: (
 
 
 def _is_bits(arg: TypedSql) -> bool:
-    return arg.type.kind == "bit" or (arg.type.kind == "binary" and arg.is_literal)
+    return arg.type.kind == "bit" or (arg.type.kind == "binary" and not arg.is_binary_string)
 
 
 @lowers_call("aes_encrypt", "aes_decrypt")
