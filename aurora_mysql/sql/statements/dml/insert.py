@@ -29,6 +29,7 @@ from aurora_mysql.sql.parse.samples import SAMPLE, Sample
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.statements.dml.earlier_rows import EarlierRows
 from aurora_mysql.sql.statements.dml.hoisted_expressions import hoist_dependent_expressions
+from aurora_mysql.sql.statements.dml.inserted_hex import convert_hex_items
 from aurora_mysql.sql.statements.dml.on_duplicate import ProposedRow
 from aurora_mysql.sql.statements.dml.view_definition import reads_table
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
@@ -63,6 +64,8 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     )
     if target.args.get("partition") is not None:
         plan.writer.add_partition_check(partition_condition(table, target.args["partition"]), plan_ctx)
+    if isinstance(source, exp.Select):
+        convert_hex_items(source, columns)
     conflict = ast.args.get("conflict")
     if conflict is not None:
         proposed = ProposedRow(ast, target, table, columns, plan_ctx)
