@@ -12,9 +12,10 @@ from functools import lru_cache
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 
+_COMMENT = r"(?:/\*(?>.*?\*/)\s*)?"
 #: Most statements lack these, and are not tokenized.
 _CANDIDATE = re.compile(
-    r"\s*(?:/\*(?>.*?\*/)\s*)?(?:USE\s|SET\s+(?!@\w)|SELECT\s+(?:@@|(?:VERSION|DATABASE|SCHEMA)\())", re.I
+    rf"\s*{_COMMENT}(?:USE\s|SET\s+(?!@\w)|SELECT\s+{_COMMENT}(?:@@|(?:VERSION|DATABASE|SCHEMA)\())", re.I
 )
 #: The tokens of a text with these depend on sql_mode, or on what a comment holds.
 _AMBIGUOUS = re.compile(r'["\\]|/\*[!+M]')

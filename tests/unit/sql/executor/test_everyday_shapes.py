@@ -133,10 +133,10 @@ def test_binary_connection_runs_in_the_core(twins):
         twins.set_up("SET NAMES utf8mb4")
 
 
-def test_commented_set_of_a_quoted_variable_is_replayed(twins):
+def test_commented_set_and_select_of_a_variable_are_replayed(twins):
     for length in (4, 1024) * 4:
         is_native = twins.compare(f"SET /* Rdbms\\Database::open */ `group_concat_max_len` = {length}")
-        twins.compare("SELECT @@group_concat_max_len")
+        is_native &= twins.compare("SELECT /* Rdbms\\Database::get */ @@group_concat_max_len")
     assert is_native
 
 
