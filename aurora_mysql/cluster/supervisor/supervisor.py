@@ -245,6 +245,7 @@ class Supervisor:
     async def _wait_for_event(self, max_ticks: int) -> None:
         """Wait for an event, for a tick at which the cluster needs attention, or for `max_ticks`."""
         loop = asyncio.get_running_loop()
+        timer: asyncio.TimerHandle
 
         def tick(number: int) -> None:
             nonlocal timer

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, MutableMapping, Sequence
 from enum import Enum, auto
 from typing import Any, Final, TypedDict, TypeVar
 
@@ -345,7 +345,7 @@ def _find_changes(current: Mapping[str, _T], known: dict[str, _T]) -> Iterator[t
             yield name, _MISSING
 
 
-def _assign(name: str, value: _T | _Missing, *mappings: dict[str, _T]) -> None:
+def _assign(name: str, value: _T | _Missing, *mappings: MutableMapping[str, _T]) -> None:
     for mapping in mappings:
         if value is _MISSING:
             mapping.pop(name, None)
