@@ -50,7 +50,7 @@ def record_command(
     is_reported = client.tracker is None or not client.tracker.has_changes
     if state is None or not state.may_use_core or not is_reported or len(payload) > MAX_COMMAND_BYTES:
         return
-    if all(map(client.server.services.variables.is_stored, names)):
+    if all(map(client.server.services.variables.is_replayable, names)):
         responses.on_result = _Recording(client, shared, state, payload).finish
 
 
@@ -67,6 +67,8 @@ class _Recording:
         ctx, state, target = self._client.ctx, self._state, self._shared.find_state()
         self._shared.forget()  # a link may still change the variables
         if target is None or not target.may_use_core or target.kind != state.kind or self._get_fixed() != self._fixed:
+            return
+        if target.is_on_writer != state.is_on_writer:
             return
         keeps_transaction = ctx.transaction is self._transaction and ctx.autocommit == self._key[0]
         if ctx.warnings or self._key in state.replies or not (ctx.statement.running is None or keeps_transaction):

@@ -274,8 +274,10 @@ class SystemVariables:
         value = self._value(name, ctx, scope.lower() if scope else None)
         return int(value) if isinstance(value, bool) else value
 
-    def is_stored(self, name: str) -> bool:
-        """Return True if reading and setting a variable depend only on stored variables and the catalog."""
+    def is_replayable(self, name: str) -> bool:
+        """Return True if reading and setting a variable depend only on stored variables, the catalog and the role."""
+        if name in ("read_only", "innodb_read_only"):
+            return True
         return name in VARIABLES and name not in self._computed and name not in _SITUATIONAL
 
     def has_stable_type(self, name: str) -> bool:

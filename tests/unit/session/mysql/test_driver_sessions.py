@@ -15,7 +15,7 @@ from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.sql.parse.session_statements import list_session_variables
 from tests.support.driver_sessions import SCHEMA, DriverClient, DriverSession, read_sessions
 from tests.support.local_server import LocalServer, query, run_local_server
-from tests.support.native_server import THREADS, count_native, use_core_at_once
+from tests.support.native_server import THREADS, Client, count_native, use_core_at_once
 
 _DRIVERS = read_sessions()
 #: This driver tracks the session's state.
@@ -237,3 +237,19 @@ def test_dirty_reads_see_all_writers(server: LocalServer) -> None:
 )
 def test_other_statements_are_never_replayed(sql: str) -> None:
     assert list_session_variables(sql) is None
+
+
+@pytest.mark.parametrize("thread", THREADS)
+def test_replayed_read_only_follows_the_variable_and_the_role(tmp_path, monkeypatch, thread):
+    use_core_at_once(monkeypatch, thread)
+    sql = "SELECT @@GLOBAL.read_only, @@innodb_read_only"
+    with run_local_server(tmp_path) as server, server.connect() as other:
+        engine = server.services.engine
+        monkeypatch.setattr(type(server.services.cluster), "is_writer", lambda _: engine.is_writer)
+        client = Client(server, "d")
+        for value in (0, 1, 0):
+            query(other, f"SET GLOBAL read_only = {value}")
+            assert [client(sql)] == client.run_natively(sql) == [[(value, 0)]]
+        server.call(engine.become_reader)
+        assert [client(sql)] == client.run_natively(sql) == [[(1, 1)]]
+        client.connection.close()
