@@ -112,7 +112,9 @@ class Planning:
         """Split SQL text into statements according to the session's sql_mode."""
         return split_in_mode(sql, ctx.settings.sql_mode, self.catalog.engine_version)
 
-    async def plan_any(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+    async def plan_any(
+        self, ctx: SessionContext, statement: Statement, *, pads_lists: bool = True
+    ) -> tuple[CachedPlan, Sequence[Value]]:
         """Plan a statement of any size, in a worker thread if it is expensive.
 
         As in MySQL, a string for a placeholder in a numeric context counts as a number.
@@ -120,11 +122,11 @@ class Planning:
         with Waiting(ctx, Wait.PLANNING):
             if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
                 return planned
-            cached, params = await self._plan_any_form(ctx, statement)
+            cached, params = await self._plan_any_form(ctx, statement, pads_lists=pads_lists)
             if cached.numeric_placeholders:
                 statement.numeric_placeholders |= cached.numeric_placeholders
                 if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
-                    return await self._plan_any_form(ctx, converted)
+                    return await self._plan_any_form(ctx, converted, pads_lists=pads_lists)
             return cached, params
 
     async def _plan_or_unfold(
@@ -146,7 +148,9 @@ class Planning:
             setattr(sample, field.name, getattr(whole, field.name))
         return None
 
-    async def _plan_any_form(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+    async def _plan_any_form(
+        self, ctx: SessionContext, statement: Statement, *, pads_lists: bool
+    ) -> tuple[CachedPlan, Sequence[Value]]:
         if statement.type in ("INSERT", "REPLACE") and (statement.rows is not None or not statement.sample):
             if (planned := await self._try_plan_rows(ctx, statement)) is not None:
                 return planned
@@ -163,7 +167,8 @@ class Planning:
                 except MySQLError:
                     if ctx.kill_query:
                         raise  # for other errors, plan the original statement to get the right message
-        return await self._try_plan_padded(ctx, statement) or await self._plan_any(ctx, statement, ())
+        padded = await self._try_plan_padded(ctx, statement) if pads_lists else None
+        return padded or await self._plan_any(ctx, statement, ())
 
     async def _try_plan_rows(
         self, ctx: SessionContext, statement: Statement

@@ -35,7 +35,7 @@ from aurora_mysql.sql.statements.transactions.statements import is_transaction_c
 _REFUSED = list_keywords(Trait.REFUSED_BY_PREPARE)
 _PLANNED = list_keywords(Trait.PLANNED_BY_PREPARE)
 #: A statement with fewer placeholders is validated as it is.
-_MIN_FOLDED_PLACEHOLDERS = 16
+_MIN_FOLDED_PLACEHOLDERS = 2
 _MAX_PLACEHOLDERS = 65_535
 #: More parameters don't go through the text cache, whose key has the kind of each.
 _MAX_CACHED_PARAMS = 2000
@@ -117,7 +117,7 @@ async def _try_plan_sample(
         return None
     probe.sample = probe.units = None  # it never runs, so it is planned as an ordinary statement
     try:
-        return probe, await planning.plan_any(ctx, probe)
+        return probe, await planning.plan_any(ctx, probe, pads_lists=False)
     except MySQLError:
         if ctx.kill_query:
             raise

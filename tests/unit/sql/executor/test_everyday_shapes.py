@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.local_server import in_duckdb, query
+from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_twins import run_twins
 
 LONG_LIST = ", ".join(f"job.id + job.owner AS a_column_with_a_long_alias_{number}" for number in range(220))
@@ -145,3 +145,11 @@ def test_alias_with_the_name_of_a_binary_column_has_its_own_type(twins, item):
     sql = "SELECT id, {0} = x'4142' FROM (SELECT id, {1} AS {0} FROM job WHERE id = 3) d"
     with twins.server.connect() as session:
         assert query(session, sql.format("u", item)) == query(session, sql.format("other", item))
+
+
+def test_prepare_plans_a_list_once_for_all_lengths(tmp_path):
+    with run_local_server(tmp_path) as server, server.connect() as connection:
+        query(connection, "CREATE TABLE listed (id INT PRIMARY KEY)")
+        for length in range(1, 20):
+            query(connection, f"PREPARE s FROM 'SELECT id FROM listed WHERE id IN ({','.join('?' * length)})'")
+        assert server.services.planning_counters.foreground.plans <= 2
