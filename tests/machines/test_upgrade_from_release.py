@@ -38,7 +38,9 @@ def test_old_and_new_machines_work_together(tmp_path: Path, installed_release: P
                 if number == 3:
                     machines = json.loads(fleet[1].run("status", "--json"))["machines"]["list"]
                     assert [one["version"] for one in machines] == [__version__, __version__, "0.5 or earlier"]
-                    assert "finish the upgrade" in fleet[1].cli("engine-version", "8.4").stderr
+                    # The writer may have moved to the old machine, which doesn't know the request.
+                    error = fleet[1].cli("engine-version", "8.4").stderr
+                    assert "finish the upgrade" in error or "still runs an earlier release" in error
                 install(working_tree, tmp_path / f"site-{number}")
                 fleet[number].run("upgrade")
             load.wait_for_commits()
