@@ -13,6 +13,7 @@ from tests.support.mysql_server import MySqlServer
 from tests.support.process_cost import precise_cpu_s
 
 _MAX_WARM_UP_S = 30
+_READER_WARM_UP_S = 15
 
 
 class ClusterTarget:
@@ -38,7 +39,7 @@ class ClusterTarget:
     def fail_over(self) -> None:
         old_writer = self._cluster.writer()
         self._run("reader", "add")
-        time.sleep(_MAX_WARM_UP_S)
+        time.sleep(_READER_WARM_UP_S)
         self._run("failover")
         self._cluster.wait_all_available(120)
         self._run("reader", "remove", old_writer)
