@@ -27,7 +27,9 @@ def test_extreme_values_give_a_result_or_a_mysql_error(tmp_path, seed, duckdb_st
         usage = tester.server.read_usage()
     assert not findings, "\n\n".join(findings)
     # The PostgreSQL endpoint has opcodes of its own, which test_extreme_opcodes.py calls.
-    assert {name for name in list_opcodes() if not name.startswith("postgresql.")} - usage.opcodes == set()
+    unused = {name for name in list_opcodes() if not name.startswith("postgresql.")} - usage.opcodes
+    # Only stored programs use this opcode, and test_session_values.py gives it extreme values.
+    assert unused <= {"session.user_variable"}
     # The statements must reach the functions, instead of failing before them.
     assert tester.outcomes[0] > tester.outcomes.total() / 2
     assert tester.outcomes[1064] < tester.outcomes.total() / 20
