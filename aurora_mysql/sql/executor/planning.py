@@ -223,7 +223,7 @@ class Planning:
         """
         if statement.type not in PARAMETERIZED_STATEMENTS:
             plan_ctx = self._begin_plan(ctx, statement, ())
-            return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx), None), plan_ctx.params
+            return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx, ctx), None), plan_ctx.params
         shape = parameterize(statement)
         variables = _list_variable_types(ctx, statement)
         key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx), *variables)
@@ -232,7 +232,7 @@ class Planning:
         if cached is None:
             plan_ctx = self._begin_plan(ctx, statement, shape.params)
             plan_ctx.typed_variables = statement.typed_variables.union(name.lower() for name, _ in variables)
-            cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
+            cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx, ctx), key)
             if variables:
                 cached.plan.cacheable = False  # The keys of the other caches lack the types.
         return cached, shape.params
@@ -286,7 +286,7 @@ class Planning:
                     return cached, shape.params
             plan_ctx = self._begin_plan(ctx, statement, () if shape is None else shape.params)
             plan_ctx.typed_variables = statement.typed_variables
-            plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx))
+            plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx, ctx))
             if self.environment(ctx) == environment and plan_ctx.dependencies.is_current():
                 return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
         raise mysql_error(ER.TABLE_DEF_CHANGED)
@@ -392,11 +392,11 @@ def _parameterize_and_hash(statement: Statement) -> Fingerprint:
     return shape
 
 
-def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext) -> Plan:
-    """Build a plan. `shape` is the parameterized statement, or None if it has a hand-written parser."""
+def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext, ctx: SessionContext) -> Plan:
+    """Build and count a plan. `shape` is the parameterized statement, or None if it has a hand-written parser."""
     if shape is None:
         return _run_planner(None, statement, plan_ctx)
-    with plan_ctx.services.planning_counters.measure(is_background=plan_ctx.ctx.client.is_background):
+    with plan_ctx.services.planning_counters.measure(is_background=ctx.client.is_background):
         return _run_planner(shape, statement, plan_ctx)
 
 
