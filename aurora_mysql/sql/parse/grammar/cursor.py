@@ -231,7 +231,8 @@ class GrammarCursor:
             if kind is exp.BitString and digits.strip("01"):
                 self.refuse(-1)
             node = kind(this=digits)
-            node.meta[IS_BOUND] = isinstance(token, BoundBytes)
+            if isinstance(token, BoundBytes):
+                node.meta[IS_BOUND] = True
             return node
         if token[0] == "-":  # A bound value.
             return make_node(exp.Neg, this=exp.Literal(this=token[1:], is_string=False))
