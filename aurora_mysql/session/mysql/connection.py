@@ -142,6 +142,9 @@ class Connection(PacketChannel):
         if self.phase == Phase.CLOSED and self.handler is None:
             self._transport = None
             return  # close() has done the rest
+        if self.busy and self.handler is not None and self.handler.native.is_in_core:
+            # A statement that waits in the core then ends with 1317, so that the logs have it.
+            self.handler.client.ctx.kill_query = True
         self.leave_core()
         aborted = self.phase != Phase.CLOSED
         self.phase = Phase.CLOSED

@@ -13,7 +13,9 @@ import pytest
 from pymysql.constants import CLIENT
 
 from aurora_mysql.sql.context.statement_record import DUCKDB, ROW_STORE, StatementRecord
+from tests.support.cluster import wait_for
 from tests.support.local_server import LocalServer, in_duckdb, query, run_local_server
+from tests.support.native_server import THREADS, list_waiters, use_core_at_once
 
 
 @pytest.fixture(scope="module")
@@ -135,15 +137,22 @@ def test_bulk_writes(client: Client, tmp_path: Path) -> None:
     assert client.run("SELECT * FROM loaded WHERE id + 0 >= 100")[0].rows_sent == 3000
 
 
-def test_lock_waits_and_disconnects(local: LocalServer, client: Client) -> None:
+@pytest.mark.parametrize("thread", THREADS)
+def test_lock_waits_and_disconnects(local: LocalServer, client: Client, monkeypatch, thread: str) -> None:
+    use_core_at_once(monkeypatch, thread)
     with local.connect(autocommit=False) as holder:
         query(holder, "SELECT * FROM t WHERE id = 1 FOR UPDATE")
         client.run("SET innodb_lock_wait_timeout = 1")
         (waiter,) = client.run("DELETE FROM t WHERE id = 1")
         assert waiter.errno == 1205 and 0.9 < waiter.lock_wait_s <= waiter.latency_s
         assert client.run("SELECT NOW()")[0].lock_wait_s == 0
-        with pytest.raises(pymysql.OperationalError):
-            query(local.connect(read_timeout=0.2), "UPDATE t SET v = 'gone' WHERE id = 1")
+        leaving = local.connect()
+        for _ in range(4):
+            query(leaving, "UPDATE t SET v = 'gone' WHERE id = 9999")
+        client.take()
+        leaving._execute_command(pymysql.constants.COMMAND.COM_QUERY, "UPDATE t SET v = 'gone' WHERE id = 1")
+        wait_for(lambda: any(list_waiters(local).values()), 20, "the UPDATE to wait in the core")
+        leaving._force_close()
         assert client.wait_for("UPDATE").errno == 1317
 
 
