@@ -28,7 +28,7 @@ class Usage(NamedTuple):
 
 @dataclass
 class Cost:
-    """What one server spent during one phase, and afterwards on the work that it had deferred."""
+    """Holds the time that one server spent during one phase, and afterwards on its deferred work."""
 
     during: Usage = field(default_factory=Usage)
     afterwards: Usage = field(default_factory=Usage)

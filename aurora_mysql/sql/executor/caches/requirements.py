@@ -16,7 +16,7 @@ from aurora_mysql.sql.routines.compiled import Link
 
 
 class Requirements(NamedTuple):
-    """What the statement was built from. It keeps the statement's stored programs alive, but not its plan."""
+    """Records what a statement depends on. It keeps the stored programs alive, but not the plan."""
 
     dependencies: Dependencies | None
     needs: Sequence[ContextPrivileges]
