@@ -39,6 +39,7 @@ class Cluster:
     """A cluster of real processes, all of which :meth:`close` ends.
 
     `limits` are their resource limits (RLIMIT_...), `code` is the checkout that they run, and `python` the interpreter.
+    `environment` is added to that of the next start.
     """
 
     def __init__(
@@ -62,6 +63,7 @@ class Cluster:
         self._lines: list[str] = []
         self._ready = threading.Event()
         self.endpoints: dict[str, tuple[str, int]] = {}
+        self.environment: Mapping[str, str] = {}
 
     def start(self, *, timeout_s: float = 60.0) -> float:
         """Start the supervisor, wait for ``ready``, and return the seconds taken."""
@@ -81,7 +83,7 @@ class Cluster:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            env=environment,
+            env={**environment, **self.environment},
             preexec_fn=limit if self._limits else None,
         )
         threading.Thread(target=self._read, args=(self._process, self._ready), daemon=True).start()
@@ -255,6 +257,14 @@ class Cluster:
                 return sorted(cursor.fetchall(), key=repr)
         finally:
             connection.close()
+
+
+def create_encryption_config(directory: Path) -> str:
+    """Create a key in `directory`, and return the configuration of a cluster that is encrypted with it."""
+    key = directory / "cluster.key"
+    command = [sys.executable, "-m", "aurora_mysql.cluster.cli", "key", "create", str(key)]
+    subprocess.run(command, check=True, capture_output=True, cwd=ROOT)
+    return f'[encryption]\nenabled = true\nkey = "local:{key}"\n'
 
 
 def ask_supervisor(data_dir: Path, op: str, **arguments: Any) -> Any:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import subprocess
 import sys
 import time
 from collections.abc import Iterator
@@ -15,7 +14,7 @@ from typing import Any
 
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import CERTIFICATE_FILE, server_context
-from tests.support.cluster import PASSWORD, Cluster, wait_for
+from tests.support.cluster import PASSWORD, Cluster, create_encryption_config, wait_for
 from tests.support.peers import PEERS
 from tests.support.process_cost import precise_cpu_s, read_disk_bytes
 from tests.support.sysbench import Figures, Server, run
@@ -129,10 +128,7 @@ def _configure_cluster(setup: Setup, encrypted: bool) -> str:
     if setup.certificate is not None:
         config += f'[tls]\ncert = "{setup.certificate}"\nkey = "{setup.certificate}"\n'
     if encrypted:
-        key = setup.directory / "cluster.key"
-        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", "key", "create", str(key)]
-        subprocess.run(command, check=True, capture_output=True)
-        config += f'[encryption]\nenabled = true\nkey = "local:{key}"\n'
+        config += create_encryption_config(setup.directory)
     return config
 
 

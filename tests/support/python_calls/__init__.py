@@ -1,0 +1,1 @@
+"""Count the Python calls of a real cluster's commits, without any hook in the product."""

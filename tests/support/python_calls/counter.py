@@ -1,0 +1,90 @@
+"""Read the counts that startup/sitecustomize.py keeps in other processes."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.support.cluster import ROOT, wait_for
+
+#: Background work on the last commits ends within this time.
+_SETTLE_S = 2.0
+#: Python has collected the last commits after this time.
+_COLLECTION_S = 0.2
+
+
+class Function(NamedTuple):
+    process: str
+    thread: str
+    name: str
+
+
+@dataclass(frozen=True)
+class Calls:
+    """Holds the calls that some work caused outside the applier, less those of an equally long idle period."""
+
+    by_function: dict[Function, float]
+    took_s: float
+    idle_per_s: float
+
+    @property
+    def total(self) -> float:
+        return sum(self.by_function.values())
+
+    @property
+    def added(self) -> float:
+        """Return the total without the credit for functions that ran less often than when idle."""
+        return sum(calls for calls in self.by_function.values() if calls > 0)
+
+    def format_top(self, count: int, commits: int) -> str:
+        """List the most frequent functions with their calls per commit."""
+        return "\n".join(
+            f"{calls / commits:9.3f}  {one.process:8} {one.thread:16} {one.name}"
+            for one, calls in Counter(self.by_function).most_common(count)
+        )
+
+
+def build_environment(directory: Path) -> dict[str, str]:
+    """Return the variables with which processes count their calls, and report them in `directory`."""
+    startup = Path(__file__).with_name("startup")
+    return {"PYTHONPATH": f"{startup}:{ROOT}", "PYTHON_CALLS_DIRECTORY": str(directory)}
+
+
+def count_calls(directory: Path, processes: Mapping[int, str], work: Callable[[], None], idle_s: float) -> Calls:
+    """Measure the idle rate of `processes`, which maps pids to labels, and then count their calls during `work`."""
+
+    def measure(action: Callable[[], None]) -> tuple[Counter[Function], float]:
+        before = _read_counts(directory, processes)
+        began_s = time.monotonic()
+        action()
+        time.sleep(_COLLECTION_S)
+        return _read_counts(directory, processes) - before, time.monotonic() - began_s
+
+    time.sleep(_SETTLE_S)
+    idle, idle_took_s = measure(lambda: time.sleep(idle_s))
+    busy, took_s = measure(work)
+    by_function = {one: busy[one] - idle[one] * took_s / idle_took_s for one in busy | idle}
+    return Calls(by_function, took_s - _COLLECTION_S, idle.total() / idle_took_s)
+
+
+def _read_counts(directory: Path, processes: Mapping[int, str]) -> Counter[Function]:
+    counts: Counter[Function] = Counter()
+    for pid in processes:
+        os.kill(pid, signal.SIGUSR2)
+    for pid, process in processes.items():
+        path = directory / f"{pid}.json"
+        wait_for(path.exists, 60, f"the counts of the {process} process", every_s=0.005)
+        for thread, file, name, calls in json.loads(path.read_text()):
+            if not thread.startswith("applier"):
+                module = re.sub(r".*/(aurora_mysql|site-packages|python3\.\d+)/", "", file).removeprefix(f"{ROOT}/")
+                counts[Function(process, re.sub(r"[-_]\d+", "", thread), f"{module}:{name}")] += calls
+        path.unlink()
+    return counts
