@@ -107,10 +107,26 @@ class TlsConfig:
         """Start a session. Raise TlsError unless this one record settles all parameters."""
 
 @final
+class MachineTls:
+    """Starts sessions between machines, from PEM texts. The caller must find the peer's certificate in the roster."""
+
+    def __init__(self, authority: str, certificate: str, key: str) -> None: ...
+    def connect(self) -> TlsSession: ...
+    def accept(self) -> TlsSession: ...
+
+@final
+class DetachedSocket:
+    """Holds a duplicate of a socket until the core takes it, with the data that Python has read but not consumed."""
+
+    def __init__(self, socket: HasFileno, tls: TlsSession | None, unread: bytes) -> None: ...
+
+@final
 class TlsSession:
     """Holds the TLS state of one connection, which any thread may use."""
 
     is_established: bool
+    has_peer_closed: bool
+    peer_certificate: bytes | None
     cipher_suite: int
     version: str
 

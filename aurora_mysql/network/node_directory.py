@@ -20,6 +20,7 @@ import threading
 from functools import cached_property
 from pathlib import Path
 
+from aurora_mysql.core._native import MachineTls, TlsError
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.network.pinned_certificates import PinnedCertificates
 from aurora_mysql.network.roster import Machine, Roster
@@ -103,6 +104,14 @@ class NodeDirectory:
     def write_files(self, files: dict[str, str]) -> None:
         for name, text in files.items():
             write_durably(self.directory / name, text.encode())
+
+    @cached_property
+    def tls(self) -> MachineTls:
+        """The TLS configuration for connections that the core can take over. Raises OSError."""
+        try:
+            return MachineTls(self.read_file("authority.pem"), self.read_file("own.pem"), self.read_file("own.key"))
+        except (TlsError, UnicodeError) as error:
+            raise OSError(f"a certificate or key in {self.directory} is invalid: {error}") from None
 
     @cached_property
     def client_context(self) -> ssl.SSLContext:

@@ -98,7 +98,7 @@ mod _native {
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, Records, SavedTable, Store, Table},
         text_rows::TextRows,
-        tls::{TlsConfig, TlsError, TlsSession},
+        tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
         write_set::TableWrites,
         writer::{RowWriter, TableDescription, WritePlan, summarize_update},

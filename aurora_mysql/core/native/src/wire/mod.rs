@@ -2,6 +2,7 @@
 
 pub mod literal_kinds;
 pub mod literals;
+pub mod machine_tls;
 pub mod msgpack;
 pub mod packet;
 pub mod protocol;

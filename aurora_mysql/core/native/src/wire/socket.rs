@@ -41,6 +41,26 @@ impl Socket {
         });
         data[send(&self.descriptor, data, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).unwrap_or(0)..].to_vec()
     }
+
+    /// Appends `data` to `output` in the form that `flush` sends.
+    pub fn queue(&self, data: &[u8], output: &mut Vec<u8>) {
+        match &self.tls {
+            Some(tls) => tls.lock().unwrap().encrypt(data, output),
+            None => output.extend_from_slice(data),
+        }
+    }
+
+    /// Sends as much of `output` as the socket takes at once, and removes that part.
+    pub fn flush(&self, output: &mut Vec<u8>) -> Result<(), Broken> {
+        if !output.is_empty() {
+            match send(&self.descriptor, output, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+                Ok(size) => drop(output.drain(..size)),
+                Err(Errno::AGAIN | Errno::INTR) => {}
+                Err(_) => return Err(Broken),
+            }
+        }
+        Ok(())
+    }
 }
 
 /// An eventfd, which is readable from a signal until the next reset.

@@ -1,4 +1,4 @@
-//! The server's side of a TLS 1.3 connection, without socket I/O.
+//! A TLS 1.3 connection without socket I/O, and the configuration for SQL clients.
 //!
 //! TLS 1.2 is left to OpenSSL. It cannot update its keys, so rustls closes an AES-GCM connection after 2^24 records,
 //! which a busy client receives in minutes.
@@ -13,7 +13,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
-use rustls::{HandshakeKind, ServerConfig, ServerConnection};
+use rustls::{Connection, HandshakeKind, ServerConfig, ServerConnection};
 
 #[derive(Clone, Debug)]
 pub struct TlsError(pub String);
@@ -22,6 +22,11 @@ impl<E: std::error::Error> From<E> for TlsError {
     fn from(error: E) -> Self {
         Self(error.to_string())
     }
+}
+
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, but avoids a second crypto library")]
+pub(super) fn create_provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 /// Holds one configuration for each key exchange group.
@@ -33,8 +38,7 @@ pub struct TlsConfig(Vec<Arc<ServerConfig>>);
 impl TlsConfig {
     /// Takes DER certificates, a PKCS #8 key, and the IANA numbers of the allowed cipher suites in order of preference.
     pub fn new(chain: Vec<Vec<u8>>, key: Vec<u8>, cipher_suites: &[u16]) -> Result<Self, TlsError> {
-        #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but avoids a second crypto library")]
-        let mut provider = ring::default_provider();
+        let mut provider = create_provider();
         let find_suite = |id: &u16| provider.cipher_suites.iter().find(|suite| u16::from(suite.suite()) == *id);
         provider.cipher_suites = cipher_suites.iter().filter_map(find_suite).copied().collect();
         let chain = chain.into_iter().map(Into::into).collect();
@@ -68,15 +72,19 @@ impl TlsConfig {
 }
 
 pub struct TlsSession {
-    connection: ServerConnection,
+    connection: Connection,
+    has_peer_closed: bool,
     failure: Option<TlsError>,
 }
 
 impl TlsSession {
-    fn start(config: &Arc<ServerConfig>, client_hello: &[u8]) -> Result<Self, TlsError> {
-        let mut connection = ServerConnection::new(config.clone())?;
+    pub(super) fn new(mut connection: Connection) -> Self {
         connection.set_buffer_limit(None);
-        let mut session = Self { connection, failure: None };
+        Self { connection, has_peer_closed: false, failure: None }
+    }
+
+    fn start(config: &Arc<ServerConfig>, client_hello: &[u8]) -> Result<Self, TlsError> {
+        let mut session = Self::new(ServerConnection::new(config.clone())?.into());
         session.decrypt(client_hello, &mut Vec::new())?;
         match session.connection.handshake_kind() {
             Some(HandshakeKind::Full | HandshakeKind::Resumed) => Ok(session),
@@ -99,7 +107,7 @@ impl TlsSession {
             if self.connection.read_tls(&mut ciphertext)? == 0 {
                 return Err(TlsError("received data after close_notify".into()));
             }
-            self.connection.process_new_packets()?;
+            self.has_peer_closed = self.connection.process_new_packets()?.peer_has_closed();
             let mut reader = self.connection.reader();
             loop {
                 let chunk = match reader.fill_buf() {
@@ -136,8 +144,19 @@ impl TlsSession {
         !self.connection.is_handshaking()
     }
 
+    /// Returns whether the peer's close_notify alert has arrived.
+    pub fn has_peer_closed(&self) -> bool {
+        self.has_peer_closed
+    }
+
+    /// Returns the peer's DER certificate, once the peer has proved that it has the key.
+    pub fn peer_certificate(&self) -> Option<&[u8]> {
+        self.connection.peer_certificates().filter(|_| self.is_established())?.first().map(AsRef::as_ref)
+    }
+
+    /// Returns the suite's IANA number, or 0 before it is negotiated.
     pub fn cipher_suite(&self) -> u16 {
-        self.connection.negotiated_cipher_suite().expect("accept has negotiated the suite").suite().into()
+        self.connection.negotiated_cipher_suite().map_or(0, |suite| suite.suite().into())
     }
 
     pub fn version(&self) -> &'static str {
