@@ -474,6 +474,50 @@ class TableWrites:
         """Return the changes in the order of their first writes. None may be spilled."""
 
 @final
+class RedoSender:
+    """Frames a writer's redo and sends it to the readers on its own thread. See `redo/stream.py`."""
+
+    def __new__(
+        cls, core: Core, epoch: int, vdl: int, ring_bytes: int, backlog_bytes: int, frame_bytes: int
+    ) -> RedoSender: ...
+    def start(self) -> None: ...
+    def stop(self) -> None: ...
+    def fileno(self) -> int:
+        """Return a descriptor that is readable if there are warnings, or if the writer's role needs confirming."""
+
+    def take_warnings(self) -> list[str]:
+        """Return the messages to log, and reset the descriptor."""
+
+    def wake(self) -> None:
+        """Make the thread look at the core's deadline again."""
+
+    def publish(self, last_lsn: int, parts: Sequence[bytes]) -> None: ...
+    def skip_to(self, last_lsn: int) -> None:
+        """Make every reader get the redo up to `last_lsn` from the volume."""
+
+    def attach(
+        self, socket: HasFileno, id: str, session_id: str, read_port: int, from_lsn: int, greeting: bytes
+    ) -> int | None:
+        """Send WELCOME, the records and the frames in `greeting`, or return the VDL if the records are gone."""
+
+    def send_status(self, frames: bytes, topology: bytes) -> None:
+        """Send `frames` after the published records. Heartbeats carry the msgpack in `topology` from now on."""
+
+    def list_followers(self) -> list[dict[str, Any]]:
+        """Return the fields of each `Follower`."""
+
+    def take_skipped(self) -> dict[str, int]:
+        """Return the visible LSN of each reader that `skip_to` has disconnected since the last call."""
+
+    def get_pressure(self) -> float:
+        """Return the highest backlog of a reader, as a share of its limit."""
+
+    def add_fault(self, reader: str | None, percent: float, duration_s: float) -> None:
+        """Fail `percent` of the frames for and the connection attempts of `reader` (None: all)."""
+
+    def should_fail(self, reader: str) -> bool: ...
+
+@final
 class RowSpool:
     """Sorts rows by the columns `order`, on disk beyond `memory_bytes`. Raises the errors of `spill_error`."""
 

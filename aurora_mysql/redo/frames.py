@@ -48,8 +48,13 @@ class Hello(TypedDict):
 
 def encode_frame(kind: int, body: object) -> bytes:
     """Encode one frame."""
-    packed: bytes = _packer.pack(body)
+    packed = encode_frame_body(body)
     return HEAD.pack(len(packed), kind) + packed
+
+
+def encode_frame_body(body: object) -> bytes:
+    packed: bytes = _packer.pack(body)
+    return packed
 
 
 async def read_frame(reader: asyncio.StreamReader, *, limit_bytes: int = MAX_FRAME_BYTES) -> tuple[int, Any]:

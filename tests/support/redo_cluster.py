@@ -100,6 +100,7 @@ class Node:
 
     async def serve(self, epoch: int, **options: Any) -> None:
         self.stream = RedoStreamServer(
+            self.engine.native.core,
             TOKEN,
             epoch=epoch,
             vdl=self.engine.visible_lsn,

@@ -135,7 +135,7 @@ class InstanceView:
         if reader is not None and reader not in readers:
             raise mysql_error(ER.WRONG_ARGUMENTS, "SIMULATE")
         log.warning("simulating a failure of %d%% of the redo sent to %s for %d s", percent, reader or "all", seconds)
-        self._role.stream.faults.add(None if reader is None else readers[reader], percent, seconds)
+        self._role.stream.sender.add_fault(None if reader is None else readers[reader], percent, seconds)
 
     def simulate_disk_fault(
         self,

@@ -73,7 +73,6 @@ class RoleChanges:
                 self._instance.phase = "available"
                 raise
             self._role.term.stream.confirm_role = self.confirm_writer_role_if_due
-            self._role.term.stream.table_lockers = self._instance.engine.locks.table_lockers
             try:
                 await self._role.term.serve()
             except AuroraError as error:

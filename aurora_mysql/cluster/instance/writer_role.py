@@ -85,6 +85,7 @@ class WriterTerm:
         self.reserve = CheckpointReserve(instance, volume)
         self._disk_watch: asyncio.Task[None] | None = None
         self.stream = RedoStreamServer(
+            instance.engine.native.core,
             instance.directory.token(),
             epoch=volume.epoch,
             vdl=instance.engine.visible_lsn,
@@ -92,7 +93,7 @@ class WriterTerm:
             ring_bytes=size_recent_redo(instance.config.memory_bytes),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
-        instance.engine.backpressure.get_reader_pressure = self.stream.get_pressure
+        instance.engine.backpressure.get_reader_pressure = self.stream.sender.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.stream.list_prepared_indexes = lambda: list_prepared_indexes(instance.engine.row_store)
         self._origin_copier = OriginCopier(instance.checkpoints)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
-
 from aurora_mysql.redo.stream import Follower
 from replicas import topology
 from replicas.lag import LagMeter
@@ -48,7 +46,7 @@ def test_lag_is_never_zero_and_percentiles_are_nearest_rank() -> None:
 
 
 def follower(name: str, lag_ms: float | None, *, heard_us: int = NOW) -> Follower:
-    return Follower(name, cast(Any, None), 5, lag_ms, 2.0, f"uuid-{name}", heard_us)
+    return Follower(name, 5, lag_ms, 2.0, f"uuid-{name}", heard_us)
 
 
 def test_topology_rows() -> None:

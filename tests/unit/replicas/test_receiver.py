@@ -48,13 +48,13 @@ def test_commits_and_schema_changes_arrive(tmp_path: Path) -> None:
         await until(lambda: bool(reader.receiver.topology))
         assert reader.receiver.topology[0][:2] == ["instance-1", "MASTER_SESSION_ID"]
         assert writer.stream is not None
-        followers = writer.stream.followers
-        await until(lambda: followers["instance-2"].visible_lsn == writer.engine.visible_lsn)
-        follower = followers["instance-2"]
+        stream = writer.stream
+        await until(lambda: stream.followers["instance-2"].visible_lsn == writer.engine.visible_lsn)
+        follower = stream.followers["instance-2"]
         assert (follower.cpu_percent, follower.session_id) == (1.5, reader.receiver.session_id)
         assert follower.lag_ms is not None and follower.lag_ms > 0
         await reader.crash()
-        await until(lambda: "instance-2" not in followers)
+        await until(lambda: "instance-2" not in stream.followers)
         await writer.crash()
 
     run(work)
@@ -140,6 +140,7 @@ def test_invalid_hello_is_refused(tmp_path: Path) -> None:
             encode_frame(HELLO, {"id": "x"}),
             encode_frame(HELLO, [1, 2]),
             encode_frame(HELLO, {**good, "from_lsn": None}),
+            encode_frame(HELLO, {**good, "from_lsn": -1}),
             encode_frame(3, good),
             b"\xff\xff\xff\x7f\x01",
             b"\x02\x00\x00\x00\x01\xc1\xc1",

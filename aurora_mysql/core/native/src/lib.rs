@@ -30,6 +30,7 @@ mod folding;
 mod redo;
 mod routing;
 
+mod stream;
 mod write;
 
 mod command;

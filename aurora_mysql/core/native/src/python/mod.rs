@@ -28,6 +28,7 @@ mod session_state;
 mod session_values;
 mod statement;
 mod store;
+mod stream;
 mod text_rows;
 mod tls;
 mod transaction;
@@ -97,6 +98,7 @@ mod _native {
         session_values::SessionValues,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, Records, SavedTable, Store, Table},
+        stream::RedoSender,
         text_rows::TextRows,
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,

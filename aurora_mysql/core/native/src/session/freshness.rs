@@ -18,7 +18,7 @@ use crate::base::ids::{Lsn, SessionId};
 
 /// The name of the memory file. `cluster/instance/commit_mark.py` creates it.
 const MARK_LINK: &str = "/memfd:aurora-commit-mark";
-/// The writer sends redo without delay for a while after each SYNC (`PROMPT_FLUSH_S` in `redo/stream.py`).
+/// The writer sends redo without delay for a while after each SYNC (`PROMPT_FLUSH_PERIOD` in `stream/sender.rs`).
 const SYNC_INTERVAL_NS: u64 = 20_000_000;
 
 pub fn get_time_ns() -> u64 {

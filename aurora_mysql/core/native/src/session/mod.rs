@@ -12,6 +12,7 @@ mod gathering;
 pub mod link;
 pub mod postgresql;
 pub mod prepared;
+mod replication;
 pub mod runner;
 pub mod sampling;
 pub mod state;
