@@ -33,6 +33,11 @@ class SlowCopyPolicy:
     ratio: float = 10.0
     floor_s: float = 0.02
 
+    @property
+    def interval_s(self) -> float:
+        """How often the copies are compared while there are commits."""
+        return self.after_s / _SLOW_INTERVALS
+
 
 @dataclass(frozen=True, slots=True)
 class SlowCopy:
@@ -51,7 +56,7 @@ class CopyHealth:
 
     def __init__(self, rules: SlowCopyPolicy) -> None:
         self._rules = rules
-        self._interval_s = rules.after_s / _SLOW_INTERVALS
+        self._interval_s = rules.interval_s
         self._due_s: float | None = None
         self._sums: dict[int, list[float]] = {}  # [writes, total seconds] in this interval
         self._latency_s: dict[int, float] = {}

@@ -10,6 +10,7 @@ mod collation;
 
 mod spill;
 mod values;
+mod volume;
 
 mod binlog;
 mod context;

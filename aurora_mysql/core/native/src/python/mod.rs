@@ -32,6 +32,7 @@ mod stream;
 mod text_rows;
 mod tls;
 mod transaction;
+mod volume;
 mod write_set;
 mod writer;
 
@@ -102,6 +103,7 @@ mod _native {
         text_rows::TextRows,
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
+        volume::{CopyProgress, LogBatch, LogFile, LogJob, LogLink, LogNotices, VolumeLog},
         write_set::TableWrites,
         writer::{RowWriter, TableDescription, WritePlan, summarize_update},
     };
