@@ -25,7 +25,7 @@ from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.columnstore.applier import Applier
-from aurora_mysql.engine.columnstore.apply_queue import count_commit_rows
+from aurora_mysql.engine.columnstore.apply_queue import count_batch_rows
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
@@ -35,6 +35,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_all
 from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
 from aurora_mysql.errors import AuroraError, StorageError
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.catalog_codec import decode_catalog
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, Row
@@ -118,7 +119,7 @@ def _batches(commits: Iterator[Commit]) -> Iterator[list[Commit]]:
     rows = 0
     for commit in commits:
         batch.append(commit)
-        rows += count_commit_rows(commit)
+        rows += count_batch_rows(CommitBatch.of(commit))
         if len(batch) >= _BATCH_COMMITS or rows >= _BATCH_ROWS:
             yield batch
             batch, rows = [], 0

@@ -210,6 +210,49 @@ def decode_changes(body: bytes) -> tuple[int, list[tuple[Any, ...]], bytes]:
     """Return a record's time, the fields of its changes, and the rest as a msgpack pair. Raise ValueError."""
 
 @final
+class InstalledRecords:
+    """Holds the records of a `CommitBatch`. Changes have the fields that :func:`decode_changes` returns."""
+
+    def join_changes(self) -> list[tuple[Any, ...]]: ...
+    def list_commits(self) -> list[tuple[int, int, int, list[tuple[Any, ...]], dict[int, int], int]]:
+        """Return the LSN, epoch, time, changes, counters and size of each commit."""
+    def list_records(
+        self, tables: Sequence[int], counters: Sequence[int]
+    ) -> list[tuple[int, int, list[bytes], int]]: ...
+
+@final
+class Installer:
+    """Controls how the core makes durable records visible. `engine/collector.py` explains the calls."""
+
+    def __init__(self, core: Core, collect_interval_s: float, max_rows: int) -> None: ...
+    def fileno(self) -> int:
+        """Return a timer that is readable from when a collection is due until :meth:`reset_timer`."""
+    @property
+    def visible_lsn(self) -> int: ...
+    def install(self, lsn: int, epoch: int, content: object) -> int:
+        """Queue a durable payload, or an object for :meth:`take_waiting`. Return the visible LSN."""
+    def add_target(self, id: int, table: Table, max_rows: int, max_bytes: int, min_bulk_rows: int) -> None:
+        """Let the core write a table's later commits to `table`. The installer must be paused and collected."""
+    def remove_target(self, id: int) -> None: ...
+    def set_backlogged(self, is_backlogged: bool) -> None:
+        """Say whether a reader's records must go to Python, which waits until the stores have room."""
+    def pause(self) -> None: ...
+    def resume(self) -> None: ...
+    def reset_timer(self) -> bool:
+        """Return whether records wait for the event loop."""
+    def collect(
+        self,
+    ) -> (
+        tuple[InstalledRecords, int, int, int, int, int, int, dict[int, int], dict[int, tuple[int, int, int, int]]]
+        | None
+    ):
+        """Return the fields of a `CommitBatch` with the uncollected records, if there are any."""
+    def take_waiting(self) -> list[tuple[int, int, object]]:
+        """Return the LSN, the epoch, and the payload or Python's object of each record that is not visible yet."""
+    def report_visible(self) -> None:
+        """Install the records that have arrived during a pause, and finish the commits that are now visible."""
+
+@final
 class NetChange:
     """Coalesces one table's changes. The projections give the normalized keys of its rows and of its deletes."""
 
@@ -316,7 +359,7 @@ class Core:
         """Reset the descriptor. Return the sessions to take back, the owners whose waits have ended, the transactions
         whose watched read views have ended, and the sessions and tickets of the reads that need a SYNC."""
     def stop(self) -> None: ...
-    def publish(self, visible_lsn: int, allows_views: bool, is_writer: bool, is_write_guarded: bool) -> None: ...
+    def publish(self, collected_lsn: int, allows_views: bool, is_writer: bool, is_write_guarded: bool) -> None: ...
     def publish_table(self, id: int, table: Table | None) -> None:
         """Make a table readable or unreadable. A readable table must have every visible commit."""
     def set_deadline(self, monotonic_s: float) -> None:
@@ -422,7 +465,8 @@ class Transaction:
     def uses_table(self, table: int) -> bool: ...
     def add_table(self, table: int) -> None: ...
     def list_tables(self) -> list[int]: ...
-    def open_view(self) -> int: ...
+    def open_view(self) -> int:
+        """Return the LSN of the read view. A new one is at the collected LSN."""
     def end_view(self) -> None: ...
     def list_written_tables(self) -> list[int]:
         """Return the tables in the order of their first writes, including those whose changes were undone."""

@@ -13,6 +13,7 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.core._native import Counters
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit
 
 #: Exclusive upper bound of generated values.
@@ -165,7 +166,7 @@ class AutoIncrement:
                 counters[table_id] = value
         return counters
 
-    def record_commit(self, commit: Commit) -> None:
+    def record_commit(self, commit: Commit | CommitBatch) -> None:
         for table_id, value in commit.counters.items():
             self.counters.raise_to(table_id, value)
             self._logged[table_id] = max(value, self._logged.get(table_id, 0))

@@ -1,6 +1,6 @@
 """Keeps the commits that change a table while an ALTER TABLE works on its rows.
 
-The commit log feeds it, so it misses no kind of write. The commits stay encoded, which takes the least memory.
+The collector feeds it, so it misses no kind of write. The commits stay encoded, which takes the least memory.
 """
 
 from __future__ import annotations
@@ -14,12 +14,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.commit_log import InFlight, is_large
+from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import CommitAssembler
-from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import load_change
 from aurora_mysql.storage.copies.spilled_records import measure_records
 from aurora_mysql.storage.quorum.layout import Record
@@ -66,15 +67,18 @@ class ChangeLog:
     def is_half_full(self) -> bool:
         return self._size_bytes > self._max_bytes // 2
 
-    def add(self, item: InFlight) -> None:
+    def add(self, batch: CommitBatch) -> None:
         table_id = self._keys.table.id
-        rows = sum([len(one.upserts) + len(one.deletes) for one in item.commit.changes if one.table_id == table_id])
+        _, upserts, _, deletes = batch.tables.get(table_id, (0, 0, 0, 0))
+        rows = upserts + deletes
         if self.has_overflowed or not rows:
             return
         self.rows += rows
         self._throttle.charge(rows * self.row_s, time.monotonic())
-        self._commits.append(_Logged(item.commit.lsn, item.parts, item.commit.size_bytes, is_large(item.commit)))
-        self._size_bytes += measure_records(item.parts)
+        is_large_commit = isinstance(batch.source, Commit) and is_large(batch.source)
+        for lsn, _, parts, size_bytes in batch.list_records(tables=[table_id]):
+            self._commits.append(_Logged(lsn, parts, size_bytes, is_large_commit))
+            self._size_bytes += measure_records(parts)
         if self._size_bytes > self._max_bytes:
             self.has_overflowed = True
             self._commits.clear()
@@ -150,14 +154,13 @@ class ChangeLogs:
 
     @contextmanager
     def follow(self, table: Table, max_bytes: int) -> Iterator[ChangeLog]:
-        """Yield a log of the table's commits that become visible from now on."""
+        """Yield a log of the table's commits that are collected from now on."""
         self._logs.append(log := ChangeLog(table, max_bytes, self._directory, self._throttle))
         try:
             yield log
         finally:
             self._logs.remove(log)
 
-    def add(self, items: Sequence[InFlight]) -> None:
+    def add(self, batch: CommitBatch) -> None:
         for log in self._logs:
-            for item in items:
-                log.add(item)
+            log.add(batch)

@@ -16,11 +16,12 @@ from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ER, FencedError, QuorumLostError, StorageError, mysql_error
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import encode_commit, encode_large_commit
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.large_body import CompressedChanges
 from aurora_mysql.redo.record import Commit, TableChange
-from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled
+from aurora_mysql.redo.spilled_changes import is_spilled
 from aurora_mysql.util.gil import yield_gil
 from aurora_mysql.util.histogram import DurationHistogram
 
@@ -106,7 +107,7 @@ class BinlogHooks(Protocol):
         """Number a commit. Calls are in the order of the log."""
         ...
 
-    def add_durable(self, items: Sequence[InFlight]) -> None: ...
+    def add_durable(self, batch: CommitBatch) -> None: ...
 
 
 class CommitLog:
@@ -152,8 +153,6 @@ class CommitLog:
         self._last_time_us = last_time_us
         self.binlog: BinlogHooks | None = None
         self.commits = 0
-        #: The net effect of the durable commits, in rows.
-        self.rows_inserted = self.rows_updated = self.rows_deleted = 0
         #: From the request until the commit is durable and visible.
         self.durations = DurationHistogram()
 
@@ -385,8 +384,6 @@ class CommitLog:
             self._loop.call_soon(self._append_blocked)
         # A client that has its OK may read on a core thread at once, so the rows must be visible and unlocked first.
         self._on_durable(done)
-        if self.binlog is not None:
-            self.binlog.add_durable(done)
         now_s = time.perf_counter()
         for item in done:
             self.durations.add(now_s - item.begun_s, item.transactions)
@@ -394,14 +391,6 @@ class CommitLog:
                 item.finish()
         for item in done:
             item.notify(None)
-            self._count_rows(item.commit)
-
-    def _count_rows(self, commit: Commit) -> None:
-        for change in commit.changes:
-            self.rows_deleted += len(change.deletes)
-            inserted = count_inserted(change)
-            self.rows_inserted += inserted
-            self.rows_updated += len(change.upserts) - inserted
 
 
 def _adds_rows(commit: Commit, binlog: BinlogHooks | None) -> bool:

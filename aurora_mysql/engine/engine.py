@@ -25,13 +25,14 @@ from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.backpressure import Backpressure
 from aurora_mysql.engine.change_log import ChangeLogs
 from aurora_mysql.engine.client_session import ClientSession, NoSession
+from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.admission import AdmissionControl
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
-from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume
+from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume, is_large
 from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
 from aurora_mysql.engine.keys import TableKeys
@@ -45,12 +46,13 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
-from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.rowstore.row_store import BULK_ROWS, RowStore
 from aurora_mysql.engine.schema_changes import SchemaChanges
 from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.errors import ER, CheckpointBlockedError, StorageError, mysql_error
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.frames import PreparedIndexes
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
@@ -68,7 +70,7 @@ log = logging.getLogger(__name__)
 class Engine:
     """Owns the data and open transactions of an instance, ingests and commits redo, and checkpoints the file.
 
-    Invariants: `visible_lsn` >= `applied_lsn`; every commit in between is in `apply_queue` and installed in
+    Invariants: `collector.lsn` >= `applied_lsn`; every commit in between is in `apply_queue` and installed in
     `row_store`; `catalog` is the catalog at `visible_lsn`.
     """
 
@@ -107,13 +109,19 @@ class Engine:
         self.irregular_values, self.case_stats = self._applier.irregular_values, self._applier.case_stats
         #: Ids of the tables whose rows could not be applied. All access to them is refused.
         self.crashed = self._applier.crashed.ids
-        self.visible_lsn = self._applier.applied_lsn
-        self.last_commit_time_us = self._applier.applied_time_us
         self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
         # One CPU is left for the event loop, which every commit needs.
         threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
         self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
         self.native.core.limit_uncommitted_rows(options.uncommitted_limit_bytes)
+        self.collector = Collector(
+            self.native.core,
+            (self._applier.applied_lsn, self._applier.applied_time_us),
+            max_rows=BULK_ROWS,
+            add_batch=self._add_batch,
+            publish=self._publish,
+            on_failure=self._handle_failure,
+        )
         self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
         self.throttle = Throttle()
@@ -128,8 +136,6 @@ class Engine:
         self.write_guard: Callable[[ClientSession], None] | None = None
         #: Called on the loop with every batch of durable commits (the redo stream).
         self.on_durable: Callable[[list[InFlight]], None] | None = None
-        #: Called like `on_durable`, for replication from an external source.
-        self.on_committed: Callable[[list[InFlight]], None] | None = None
         #: Called on the event loop with the variables that a commit has persisted; None is a removed value.
         self.on_persisted: Callable[[Mapping[str, Any]], None] | None = None
         #: Called on the event loop after a fatal error.
@@ -150,7 +156,7 @@ class Engine:
             self.apply_queue,
             self.executor,
             redo=redo,
-            position=(self.visible_lsn, self.last_commit_time_us),
+            collector=self.collector,
             get_catalog=lambda: self.catalog,
             keys_of=self.keys_of,
             get_horizon_lsn=self.native.core.get_horizon_lsn,
@@ -170,6 +176,7 @@ class Engine:
             self.abandoned_queries,
             lambda: self.catalog,
             self.ingested_schema.tables_changed_between,
+            self.collector.collect,
         )
         self.schema = SchemaChanges(self, self._swap_catalog)
         self.xa = XaRegistry(self)
@@ -204,6 +211,7 @@ class Engine:
         )
         engine.native_commits = NativeCommits(engine)
         await engine.row_store.open()
+        engine.collector.start()
         engine.apply_queue.start()
         engine.index_keeper.start()
         loop = asyncio.get_running_loop()
@@ -213,6 +221,16 @@ class Engine:
 
         engine.column_store.file.on_failure = report_failure
         return engine
+
+    @property
+    def visible_lsn(self) -> int:
+        """The LSN of the newest visible commit. Reading it collects, so two reads may differ without an `await`."""
+        return self.collector.collect()
+
+    @property
+    def last_commit_time_us(self) -> int:
+        self.collector.collect()
+        return self.collector.commit_time_us
 
     @property
     def applied_lsn(self) -> int:
@@ -253,7 +271,7 @@ class Engine:
     def _publish(self) -> None:
         """Show the visible state to the core's threads."""
         allows_views = self.row_store.bulk_lsn <= self.applied_lsn
-        self.native.core.publish(self.visible_lsn, allows_views, self._log is not None, self.write_guard is not None)
+        self.native.core.publish(self.collector.lsn, allows_views, self._log is not None, self.write_guard is not None)
 
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
@@ -305,11 +323,11 @@ class Engine:
         """Return the session's timeout for metadata and table locks (lock_wait_timeout)."""
         return float(ctx.variables.get("lock_wait_timeout", self.options.metadata_wait_timeout_s))
 
-    def _handle_applied(self, batch: list[Commit]) -> None:
+    def _handle_applied(self, batches: list[CommitBatch]) -> None:
         self.crashed = self._applier.crashed.ids
         for table_id in self.crashed:
             self._publish_table(table_id, None)
-        self.row_store.applied(batch)
+        self.row_store.applied(batches)
         self._publish()
 
     def _handle_failure(self, error: Exception) -> None:
@@ -330,6 +348,7 @@ class Engine:
         autocommit: bool = False,
     ) -> Transaction:
         """Start a transaction without I/O. An `autocommit` transaction lasts one statement and keeps no snapshot."""
+        self.collector.collect()
         return Transaction(
             self, ctx, _native.Transaction(self.native.core, ctx.session_id, isolation, read_only, autocommit)
         )
@@ -340,25 +359,35 @@ class Engine:
         """Ingest `commits` without blocking. Return False, changing nothing, if that would wait for the applier."""
         if not self.backpressure.has_capacity or any([commit.schema is not None for commit in commits]):
             return False
-        for commit in commits:
-            if commit.lsn > self.visible_lsn:
-                self._ingest(commit, vdl)
+        with self.collector.pause():
+            for commit in commits:
+                if commit.lsn > self.collector.lsn:
+                    self.collector.make_visible(self._ingest(commit, vdl))
         return True
 
-    def _ingest(self, commit: Commit, vdl: int) -> None:
-        """Install a commit's rows in the row store and queue it for the applier."""
+    def _ingest(self, commit: Commit, vdl: int) -> CommitBatch:
         if commit.lsn > vdl:
             raise StorageError(f"record {commit.lsn} is beyond the VDL {vdl}")
-        self.auto_increment.record_commit(commit)
-        self.row_store.install((commit,))
-        self.apply_queue.add(commit)
-        if commit.schema is None:
-            self._make_visible(commit)
+        self._add_batch(batch := CommitBatch.of(commit))
+        return batch
 
-    def _make_visible(self, commit: Commit) -> None:
-        self.visible_lsn = commit.lsn
-        self.last_commit_time_us = commit.commit_time_us
-        self._publish()
+    def _add_batch(self, batch: CommitBatch) -> None:
+        """Add durable commits to both stores, and to all else that follows the log."""
+        earlier_rows = self.apply_queue.pending_rows
+        if batch.counters:
+            self.auto_increment.record_commit(batch)
+        self.row_store.add(batch)
+        self.apply_queue.add(batch)
+        if self._log is None:
+            self.collector.installer.set_backlogged(not self.backpressure.has_capacity)
+            return
+        self.throttle.add(
+            self.apply_queue.pending_rows - earlier_rows, self.backpressure.get_pressure(), time.monotonic()
+        )
+        self.collector.count_written_rows(batch)
+        self.change_logs.add(batch)
+        if self._log.binlog is not None:
+            self._log.binlog.add_durable(batch)
 
     async def ingest(self, commits: Sequence[Commit], vdl: int) -> None:
         """Make durable commits visible, in LSN order (on a reader, or before becoming the writer).
@@ -366,16 +395,17 @@ class Engine:
         A read that starts after this returns sees them. Schema changes wait for the applier, since the catalog and
         DuckDB must change together. Commits at or below `visible_lsn` are skipped.
         """
-        for commit in commits:
-            if commit.lsn <= self.visible_lsn:
-                continue
-            if commit.schema is not None:
-                self.ingested_schema.add(self.visible_lsn, commit)
-            self._ingest(commit, vdl)
-            if commit.schema is not None:
-                await self.apply_queue.wait(commit.lsn)
-                self._swap_catalog(commit)
-                self._make_visible(commit)
+        with self.collector.pause():
+            for commit in commits:
+                if commit.lsn <= self.collector.lsn:
+                    continue
+                if commit.schema is not None:
+                    self.ingested_schema.add(self.collector.lsn, commit)
+                batch = self._ingest(commit, vdl)
+                if commit.schema is not None:
+                    await self.apply_queue.wait(commit.lsn)
+                    self._swap_catalog(commit)
+                self.collector.make_visible(batch)
         if not self.backpressure.has_capacity:
             await self.backpressure.wait_for_capacity()
 
@@ -406,27 +436,21 @@ class Engine:
         """Refuse writes from now on (the volume was closed or fenced)."""
         if self._log is not None:
             self.native.take_back_all()
+            self.collector.drain()
             self._log.fenced()
             self._log = None
             self._publish()
 
     def _handle_durable(self, items: list[InFlight]) -> None:
-        earlier_rows = self.apply_queue.pending_rows
         for item in items:
             commit = item.commit
-            if commit.counters:
-                self.auto_increment.record_commit(commit)
-            self.apply_queue.add(commit)
-        self.row_store.install([item.commit for item in items])
-        self.throttle.add(
-            self.apply_queue.pending_rows - earlier_rows, self.backpressure.get_pressure(), time.monotonic()
-        )
-        self.change_logs.add(items)
-        self._make_visible(items[-1].commit)
+            is_plain = commit.schema is None and len(item.parts) == 1 and not is_large(commit)
+            self.collector.installer.install(
+                commit.lsn, commit.epoch, item.parts[0] if is_plain else (commit, item.parts)
+            )
+        self.collector.drain()
         if self.on_durable is not None:
             self.on_durable(items)
-        if self.on_committed is not None:
-            self.on_committed(items)
 
     # --- schema ----------------------------------------------------------------------------------------------
 
@@ -439,21 +463,22 @@ class Engine:
             self.native.take_back_all()
         else:
             self.native.take_back_unless_waiting()
-        before = self.catalog
-        self.catalog = before.apply(delta)
-        replaced = [
-            table for table in before.list_replaced(delta) if self.catalog.tables_by_id.get(table.id) is not table
-        ]
-        for table in replaced:
-            self._keys.pop(table.id, None)
-            self._layouts.pop(table.id, None)
-            current = self.catalog.tables_by_id.get(table.id)
-            if current is None:
-                self.row_store.changes.record_drop(table.id, commit.lsn)
-                self.auto_increment.forget(table.id)
-            elif current.auto_increment > table.auto_increment:
-                self.auto_increment.apply_table_option(current)
-        self.row_store.change_schema(commit, replaced)
+        with self.collector.pause():
+            before = self.catalog
+            self.catalog = before.apply(delta)
+            replaced = [
+                table for table in before.list_replaced(delta) if self.catalog.tables_by_id.get(table.id) is not table
+            ]
+            for table in replaced:
+                self._keys.pop(table.id, None)
+                self._layouts.pop(table.id, None)
+                current = self.catalog.tables_by_id.get(table.id)
+                if current is None:
+                    self.row_store.changes.record_drop(table.id, commit.lsn)
+                    self.auto_increment.forget(table.id)
+                elif current.auto_increment > table.auto_increment:
+                    self.auto_increment.apply_table_option(current)
+            self.row_store.change_schema(commit, replaced)
         if (delta.globals or delta.major_version or delta.lower_case_table_names) and self.on_persisted is not None:
             self.on_persisted(delta.globals)
 
@@ -497,6 +522,7 @@ class Engine:
             await Transaction(self, NoSession(), handle).rollback()
         self.read_views.release_all()
         self.become_reader()
+        self.collector.close()
         self.column_store.file.stop_waiting()
         self.index_keeper.stop()
         await self.row_store.close()

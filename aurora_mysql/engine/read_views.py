@@ -22,6 +22,7 @@ from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
+from aurora_mysql.redo.batch import join_up_to
 from aurora_mysql.util.threads import create_on_thread
 
 log = logging.getLogger(__name__)
@@ -53,6 +54,7 @@ class ReadViews:
     abandoned_queries: AbandonedQueries
     get_catalog: Callable[[], Catalog]
     find_changed_tables: Callable[[int, int], frozenset[int]]
+    collect: Callable[[], int]
     _views: dict[int, _View] = field(default_factory=dict)
 
     def __contains__(self, transaction_id: int) -> bool:
@@ -138,7 +140,8 @@ class ReadViews:
             log.warning("transaction %d: its read view is lost: %s", transaction_id, error)
 
     async def _open_snapshot(self, transaction_id: int, view: _View) -> Snapshot | None:
-        pending = [commit for commit in self.apply_queue.pending if commit.lsn <= view.lsn]
+        self.collect()  # the core may have opened the view
+        pending = join_up_to(list(self.apply_queue.pending), view.lsn)
         store = self.column_store
         snapshot: Snapshot = await create_on_thread(
             self.executor, partial(open_snapshot, store, view.lsn, pending, view.catalog), partial(end_snapshot, store)

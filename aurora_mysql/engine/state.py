@@ -10,6 +10,7 @@ from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.backpressure import Backpressure
 from aurora_mysql.engine.client_session import ClientSession
+from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.admission import AdmissionControl
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
@@ -40,7 +41,6 @@ class EngineState(Protocol):
     options: EngineOptions
     directory: Path
     catalog: Catalog
-    visible_lsn: int
     crashed: frozenset[int]
     write_guard: Callable[[ClientSession], None] | None
 
@@ -56,6 +56,7 @@ class EngineState(Protocol):
     admission: AdmissionControl
     abandoned_queries: AbandonedQueries
 
+    collector: Collector
     row_store: RowStore
     read_views: ReadViews
     ingested_schema: IngestedSchemaChanges
@@ -66,6 +67,8 @@ class EngineState(Protocol):
     throttle: Throttle
     backpressure: Backpressure
 
+    @property
+    def visible_lsn(self) -> int: ...
     @property
     def applied_lsn(self) -> int: ...
     @property

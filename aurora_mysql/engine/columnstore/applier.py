@@ -248,7 +248,9 @@ class Applier:
     def _try_apply(self, batch: _Batch) -> bool:
         """Apply the batch, or roll back and return False after marking a table crashed or raising the memory limit."""
         store, commits, catalog = self._column_store, batch.commits, self.catalog
-        con, memory, lsns = store.root, store.memory, range(commits[0].lsn, commits[-1].lsn + 1)
+        con, memory = store.root, store.memory
+        # The first commit may be several joined ones, with the LSN of the last.
+        lsns = range(self.applied_lsn + 1, commits[-1].lsn + 1)
         writer = BatchWriter(
             store, self.indexes, self.sorted_keys, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed
         )

@@ -24,6 +24,7 @@ from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import CheckpointBlockedError, StorageError
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import is_spilled, measure_change
 from aurora_mysql.util.threads import ThreadPool
@@ -59,23 +60,22 @@ _PENDING_MEMORY_DIVISOR = 3
 _Arguments = TypeVarTuple("_Arguments")
 
 
-def count_commit_rows(commit: Commit) -> int:
-    """Return the size of a commit in row images, the unit of the queue's limits."""
-    rows = 0
-    for change in commit.changes:
-        rows += len(change.upserts) + len(change.deletes)
-    return max(rows, commit.size_bytes // _ROW_BYTES) if rows else 0
+def count_batch_rows(batch: CommitBatch) -> int:
+    """Return the size of commits in row images, the unit of the queue's limits."""
+    return max(batch.rows, batch.size_bytes // _ROW_BYTES) if batch.rows else 0
 
 
-def _measure_commit(commit: Commit) -> int:
-    """Return the approximate memory of a commit's rows. The redo of a large one is compressed."""
-    if not is_large(commit):
-        return commit.size_bytes
-    return sum([measure_change(change) for change in commit.changes if not is_spilled(change)])
+def _measure_batch(batch: CommitBatch) -> int:
+    """Return the approximate memory of the commits' rows. The redo of a large one is compressed."""
+    if not isinstance(batch.source, Commit):
+        return 3 * batch.size_bytes  # as records, as rows, and joined
+    if not is_large(batch.source):
+        return batch.size_bytes
+    return sum([measure_change(change) for change in batch.source.changes if not is_spilled(change)])
 
 
 class ApplyQueue:
-    """Feeds the applier. Invariant: `pending` holds exactly the visible commits after `applied_lsn`, ascending.
+    """Feeds the applier. Invariant: `pending` holds exactly the collected commits after `applied_lsn`, ascending.
 
     `before_apply(lsn)` is awaited before DuckDB advances to `lsn`. `on_applied(commits)` runs on the event loop after
     DuckDB has committed a batch. `on_failure(error)` runs if the applier fails, which makes the column store unusable.
@@ -89,7 +89,7 @@ class ApplyQueue:
         counters: Callable[[], bytes | None],
         layout_of: Callable[[Table], ArrowLayout],
         before_apply: Callable[[int], Awaitable[None]],
-        on_applied: Callable[[list[Commit]], None],
+        on_applied: Callable[[list[CommitBatch]], None],
         on_failure: Callable[[Exception], None],
     ) -> None:
         self._applier = applier
@@ -99,8 +99,8 @@ class ApplyQueue:
         self._on_applied = on_applied
         self._on_failure = on_failure
         self.deferral = Deferral(applier, layout_of)
-        self.pending: deque[Commit] = deque()
-        #: The number of row images and the memory of each pending commit.
+        self.pending: deque[CommitBatch] = deque()
+        #: The number of row images and the memory of each item in `pending`.
         self._sizes: deque[tuple[int, int]] = deque()
         self.pending_rows = self.pending_bytes = 0
         self._max_bytes = options.memory_limit_bytes // _PENDING_MEMORY_DIVISOR
@@ -109,7 +109,7 @@ class ApplyQueue:
         self._jobs: set[asyncio.Task[None]] = set()
         #: The pending commits that the applier has not received yet. Batches are formed on arrival, because visiting
         #: thousands of commits seconds later would miss the CPU cache.
-        self._batches: deque[list[Commit]] = deque()
+        self._batches: deque[list[CommitBatch]] = deque()
         self._last_batch_rows = 0
         self.applied_lsn = applier.applied_lsn
         self.checkpointed_lsn = applier.applied_lsn
@@ -140,17 +140,17 @@ class ApplyQueue:
     def start(self) -> None:
         self._task = asyncio.get_running_loop().create_task(self._run(), name="apply-queue")
 
-    def add(self, commit: Commit) -> None:
-        rows, size_bytes = count_commit_rows(commit), _measure_commit(commit)
-        self.pending.append(commit)
+    def add(self, commits: CommitBatch) -> None:
+        rows, size_bytes = count_batch_rows(commits), _measure_batch(commits)
+        self.pending.append(commits)
         self._sizes.append((rows, size_bytes))
         self.pending_bytes += size_bytes
         self.pending_rows += rows
         self._last_batch_rows += rows
         if self._batches and self._last_batch_rows <= self._options.apply_batch_rows:
-            self._batches[-1].append(commit)
+            self._batches[-1].append(commits)
         else:
-            self._batches.append([commit])
+            self._batches.append([commits])
             self._last_batch_rows = rows
         self._work.set()
         is_half_full = 2 * self.pending_bytes > self._max_bytes
@@ -303,7 +303,7 @@ class ApplyQueue:
                 raise
             if logging.done() and logging.exception() is None:
                 lsn = logging.result()
-                batch: list[Commit] = []
+                batch: list[CommitBatch] = []
                 while self.applied_lsn < lsn and (not batch or batch[-1].lsn < lsn):
                     batch += self._batches.popleft()
                 try:
@@ -465,23 +465,22 @@ class ApplyQueue:
                 if self._has_recent_read() or not is_growing or intervals >= _MAX_INTERVALS:
                     return
 
-    async def _apply(self, batch: list[Commit]) -> None:
+    async def _apply(self, batch: list[CommitBatch]) -> None:
         """Apply `batch`, then report it in chunks so that the event loop is not blocked."""
         if self._overdue_timer is None:
             late_s = self._options.checkpoint_after_s
             self._overdue_timer = asyncio.get_running_loop().call_later(late_s, self._mark_overdue)
         await self._before_apply(batch[-1].lsn)
         apply = partial(
-            self._applier.apply, batch, self._counters(), urgent=bool(self._waiters), merged=set(self._kept_merged)
+            self._applier.apply, counters=self._counters(), urgent=bool(self._waiters), merged=set(self._kept_merged)
         )
-        await asyncio.get_running_loop().run_in_executor(self._thread, apply)
+        await asyncio.get_running_loop().run_in_executor(self._thread, lambda: apply([one.join() for one in batch]))
         self.deferral.record_batch()
         count = len(batch)
-        self._commits_since_checkpoint += count
+        self._commits_since_checkpoint += sum([one.count for one in batch])
         # Drop these references so that commits are freed chunk by chunk, not in one long pause.
-        del apply
         batch.clear()
-        chunk: list[Commit] = []
+        chunk: list[CommitBatch] = []
         rows = 0
         for number in range(1, count + 1):
             commit = self.pending.popleft()

@@ -14,7 +14,8 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.redo.batch import CommitBatch
+from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import count_inserted
 
 #: For this long after a DuckDB read, more reads are expected and the backlog is kept small.
@@ -47,9 +48,9 @@ class Deferral:
         self._table_rows = {}
         self._read_until_s = {table_id: until_s for table_id, until_s in self._read_until_s.items() if until_s > now_s}
 
-    def try_defer(self, pending: Sequence[Commit]) -> bool:
+    def try_defer(self, pending: Sequence[CommitBatch]) -> bool:
         """Defer the new commits among `pending`. Return False if a batch should start instead."""
-        commits = list(itertools.takewhile(lambda commit: commit.lsn > self.lsn, reversed(pending)))
+        commits = [batch.join() for batch in itertools.takewhile(lambda batch: batch.lsn > self.lsn, reversed(pending))]
         if not pending or sum([len(commit.changes) or 1 for commit in commits]) > _MAX_NEW_CHANGES:
             return False
         if any(map(self._is_read, self._table_rows)):

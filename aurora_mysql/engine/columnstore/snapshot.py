@@ -222,7 +222,7 @@ def collect_images(keys: TableKeys, commits: Iterable[Commit], after_lsn: int, u
     return images
 
 
-def open_snapshot(store: ColumnStore, lsn: int, pending: Sequence[Commit], catalog: Catalog) -> Snapshot:
+def open_snapshot(store: ColumnStore, lsn: int, pending: Iterable[Commit], catalog: Catalog) -> Snapshot:
     """Open a snapshot at `lsn`, on a worker thread. `pending` has the commits that DuckDB may not have yet."""
     cursor = store.borrow()
     try:

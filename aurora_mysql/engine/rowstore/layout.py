@@ -6,6 +6,7 @@ a row's own. The store computes sort keys itself.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -208,6 +209,11 @@ class StoreLayout:
         for number, inversion in self.inversions.items():
             names[number].append(("", inversion.name))
         return names
+
+    @property
+    def max_quick_bytes(self) -> int:
+        """The size of encoded rows above which :meth:`has_much_text` is true."""
+        return _MAX_QUICK_TEXT_CHARS if self._text_positions else sys.maxsize
 
     def has_much_text(self, rows: Sequence[Row]) -> bool:
         """Return True if splitting the rows for the full-text indexes would hold up the event loop."""

@@ -97,6 +97,7 @@ class TableLoader:
                 rows += count_rows(change)
                 if lsn > stored.bulk_lsn and not copy.is_dropped:
                     copy.add_change(lsn, change, horizon_lsn, rows)
+            stored.refresh()
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
             with nullcontext() if policy.is_small else self._file.favouring_fill():
                 await self._fill(stored, store, native)

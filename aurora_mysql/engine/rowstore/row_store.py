@@ -6,13 +6,14 @@ import asyncio
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.model import Table as TableDefinition
 from aurora_mysql.core._native import Store, StoreError, Table
+from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.keys import TableKeys
@@ -34,8 +35,9 @@ from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.column_rows import is_columnar
-from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.redo.record import Commit
 from aurora_mysql.redo.spilled_changes import is_spilled
 
 log = logging.getLogger(__name__)
@@ -52,7 +54,7 @@ _EVICTION_INTERVAL_S = 60.0
 class RowStore:
     """Belongs to the event loop. `get_horizon_lsn` returns the LSN of the oldest open or future snapshot.
 
-    `position` is the LSN and the time of DuckDB's last commit. Without `redo`, the store is not saved.
+    Without `redo`, the store is not saved.
     """
 
     def __init__(
@@ -64,7 +66,7 @@ class RowStore:
         executor: Executor,
         *,
         redo: RedoSource | None,
-        position: tuple[int, int],
+        collector: Collector,
         get_catalog: Callable[[], Catalog],
         keys_of: Callable[[TableDefinition], TableKeys],
         get_horizon_lsn: Callable[[], int],
@@ -75,9 +77,10 @@ class RowStore:
         self._keys_of, self._get_horizon_lsn = keys_of, get_horizon_lsn
         self._redo, self._get_catalog = redo, get_catalog
         self.file = StoreFile(directory, options, executor, get_horizon_lsn, self._replace_store, is_kept=bool(redo))
-        self.file.position = position
+        self._collector = collector
+        self.file.position = collector.lsn, collector.commit_time_us
         self._workers = Workers(executor, column_store)
-        self.changes = TableChanges(get_horizon_lsn)
+        self.changes = TableChanges(get_horizon_lsn, collector.collect)
         self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self._tables: dict[int, TableRows] = {}
         self.warming = Warming(
@@ -173,6 +176,9 @@ class RowStore:
             copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
             for copy in copies:
                 self._adopt(copy)
+            # A refresh collects, so every copy must have its owner first.
+            for stored in list(self._tables.values()):
+                stored.refresh()
             log.info(
                 "the row store has caught up after %.1f s, with %d tables", time.monotonic() - began_s, len(copies)
             )
@@ -277,7 +283,7 @@ class RowStore:
         """Return the state of a table, or None if the catalog has no such table."""
         stored = self._tables.get(table_id)
         if stored is None and (table := self._get_catalog().tables_by_id.get(table_id)) is not None:
-            stored = TableRows(self._keys_of(table), self.file, self._on_readable, self.warming.watch)
+            stored = TableRows(self._keys_of(table), self.file, self._collector, self._on_readable, self.warming.watch)
             self._tables[table_id] = stored
         return stored
 
@@ -348,12 +354,16 @@ class RowStore:
         if stored is None or stored.keys.table is not table or (copy := stored.copy) is None or not copy.is_complete:
             return lambda: True
         if (redefinition := plan_more_indexes(copy.last_layout, indexes)) is not None:
-            copy.add_redefinition(self.file.position[0], redefinition)
-            stored.refresh()
+            with self._collector.pause():
+                copy.add_redefinition(self.file.position[0], redefinition)
+                stored.refresh()
         return lambda: copy.is_dropped or (copy.layout is copy.last_layout and not copy.native.has_unbuilt_indexes)
 
     def change_schema(self, commit: Commit, replaced: Sequence[TableDefinition]) -> None:
-        """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them."""
+        """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them.
+
+        The collector must be paused.
+        """
         self.changes.schema_lsn = commit.lsn
         self._collect_hits()
         old_tables = [stored for table in replaced if (stored := self._tables.pop(table.id, None)) is not None]
@@ -367,6 +377,7 @@ class RowStore:
                 stored.policy, stored.hits = old.policy, old.hits
                 copy.add_redefinition(commit.lsn, redefinition)
                 stored.attach(copy)
+                stored.refresh()
                 self.warming.watch(stored.keys.table.id)
                 continue
             self._earlier_hits += old.hits
@@ -384,55 +395,71 @@ class RowStore:
         if self._catch_up is not None:
             self._catch_up[0].wake()
 
-    def install(self, commits: Iterable[Commit]) -> None:
-        """Add the rows of durable commits, in LSN order. This never waits for a disk."""
-        horizon_lsn, is_changed = self._get_horizon_lsn(), False
-        for commit in commits:
-            lsn, rows = commit.lsn, 0
-            self.file.position = lsn, commit.commit_time_us
-            if (store := self.file.store) is not None:
-                store.advance(lsn, commit.commit_time_us)
-            if self._catch_up is not None:
+    def add(self, batch: CommitBatch) -> None:
+        """Take durable commits, and add the rows that the core has not installed. This never waits for a disk."""
+        self.file.position = batch.lsn, batch.commit_time_us
+        if (store := self.file.store) is not None:
+            store.advance(batch.lsn, batch.commit_time_us)
+        if self._catch_up is not None:
+            for commit in batch.commits:
                 self._catch_up[0].add(commit)
-            if commit.schema is not None:
-                self._installed_schema_lsn = lsn
-                for defined in commit.schema.delta.defined_tables:
-                    self.changes.record_definition(defined.id, lsn)
-            for change in commit.changes:
-                stored = self.table(change.table_id)
-                if stored is None:
-                    self._count_initial_rows(commit, change)
-                    continue
-                count = count_rows(change)
-                self.changes.record_rows(change.table_id, lsn, count)
-                rows += count
-                table = stored.keys.table
-                if growth := estimate_growth(change):
-                    self._sizes[table.storage_name] += growth
-                if growth > 0 and not stored.policy.is_permanent:
-                    self._keep_if_large(table)
-                if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
-                    stored.unload()  # the rows may already have the new definition
-                if rows > BULK_ROWS or is_columnar(change) or is_spilled(change):
-                    self._record_bulk_change(stored, commit)
-                else:
-                    stored.unapplied.add(lsn, change)
-                if (copy := stored.copy) is not None:
-                    copy.add_change(lsn, change, horizon_lsn, rows)
-                    if not copy.is_idle:
-                        stored.refresh()
-                        if copy.is_overloaded:
-                            self._overloaded.add(copy)
-                    is_changed = True
-                    self._save_schedule.unsaved_rows += count
+        if is_uninstalled := isinstance(batch.source, Commit):
+            self._prepare_tables(batch.join())
+        lacking: dict[int, TableRows] = {}
+        is_changed = False
+        for table_id, (lsn, upserts, inserted, deletes) in batch.tables.items():
+            if (stored := self.table(table_id)) is None:
+                continue
+            self.changes.record_rows(table_id, lsn, upserts + deletes)
+            self._sizes[stored.keys.table.storage_name] += inserted - deletes
+            if inserted > deletes and not stored.policy.is_permanent:
+                self._keep_if_large(stored.keys.table)
+            if stored.bulk_lsn != lsn:
+                stored.unapplied.add(batch)
+            if stored.copy is None:
+                continue
+            is_changed = True
+            self._save_schedule.unsaved_rows += upserts + deletes
+            if is_uninstalled or stored.target is None:
+                lacking[table_id] = stored
+            else:
+                stored.copy.rows += inserted - deletes
+        for commit in batch.commits if lacking else ():
+            self._add_to_copies(commit, lacking)
         if is_changed and not self.file.schedule_flush():
-            self._shed_load()
+            asyncio.get_running_loop().call_soon(self._shed_load)  # the caller may be about to read the table
 
-    def _count_initial_rows(self, commit: Commit, change: TableChange) -> None:
-        """Note the size of a table that is created together with its rows."""
-        for table in commit.schema.delta.defined_tables if commit.schema else ():
-            if table.id == change.table_id:
-                self._sizes[table.storage_name] += estimate_growth(change)
+    def _prepare_tables(self, commit: Commit) -> None:
+        """Record a commit's schema change and its bulk changes."""
+        defined = {table.id: table for table in commit.schema.delta.defined_tables} if commit.schema else {}
+        if commit.schema is not None:
+            self._installed_schema_lsn = commit.lsn
+        for table_id in defined:
+            self.changes.record_definition(table_id, commit.lsn)
+        rows = 0
+        for change in commit.changes:
+            if (stored := self.table(change.table_id)) is None:
+                if change.table_id in defined:  # the table is created together with its rows
+                    self._sizes[defined[change.table_id].storage_name] += estimate_growth(change)
+                continue
+            rows += count_rows(change)
+            table = stored.keys.table
+            if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
+                stored.unload()  # the rows may already have the new definition
+            if rows > BULK_ROWS or is_columnar(change) or is_spilled(change):
+                self._record_bulk_change(stored, commit)
+
+    def _add_to_copies(self, commit: Commit, tables: dict[int, TableRows]) -> None:
+        horizon_lsn = self._get_horizon_lsn()
+        rows = 0
+        for change in commit.changes:
+            rows += count_rows(change)
+            if (stored := tables.get(change.table_id)) is not None and (copy := stored.copy) is not None:
+                copy.add_change(commit.lsn, change, horizon_lsn, rows)
+                if not copy.is_idle:
+                    stored.refresh()
+                    if copy.is_overloaded:
+                        self._overloaded.add(copy)
 
     def _record_bulk_change(self, stored: TableRows, commit: Commit) -> None:
         stored.bulk_lsn = commit.lsn
@@ -442,10 +469,10 @@ class RowStore:
         if stored.duplicates:
             stored.duplicates, stored.duplicates_searched = {}, False
 
-    def applied(self, commits: Sequence[Commit]) -> None:
-        """Record that DuckDB has applied `commits`."""
-        for table_id in {change.table_id for commit in commits for change in commit.changes} & self._tables.keys():
-            self._tables[table_id].unapplied.discard_up_to(commits[-1].lsn)
+    def applied(self, batches: Sequence[CommitBatch]) -> None:
+        """Record that DuckDB has applied `batches`."""
+        for table_id in {table_id for batch in batches for table_id in batch.tables} & self._tables.keys():
+            self._tables[table_id].unapplied.discard_up_to(batches[-1].lsn)
 
     def _measure_memtables(self) -> dict[TableRows, int]:
         """Leave out the tables that were just unloaded, because the next flush frees their memtables."""

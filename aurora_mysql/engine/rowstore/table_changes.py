@@ -7,9 +7,13 @@ from collections.abc import Callable
 
 
 class TableChanges:
-    """Belongs to the event loop. An LSN of 0 means that there was no such change since the instance started."""
+    """Belongs to the event loop. An LSN of 0 means that there was no such change since the instance started.
 
-    def __init__(self, get_horizon_lsn: Callable[[], int]) -> None:
+    The methods that report changed rows call `collect` first.
+    """
+
+    def __init__(self, get_horizon_lsn: Callable[[], int], collect: Callable[[], int]) -> None:
+        self._collect = collect
         self._get_horizon_lsn = get_horizon_lsn
         self._last_lsn: dict[int, int] = {}
         self._changed_rows: Counter[int] = Counter()
@@ -38,10 +42,12 @@ class TableChanges:
 
     def last_lsn(self, table_id: int) -> int:
         """Return the LSN of the last commit that changed the table's rows."""
+        self._collect()
         return self._last_lsn.get(table_id, 0)
 
     def get_changed_rows(self, table_id: int) -> int:
         """Return how many rows of the table were written or deleted since the instance started."""
+        self._collect()
         return self._changed_rows[table_id]
 
     def defined_lsn(self, table_id: int) -> int:
@@ -50,6 +56,7 @@ class TableChanges:
 
     def changed_since(self, lsn: int) -> frozenset[int]:
         """Return the ids of the tables whose rows or definitions have changed after `lsn`."""
+        self._collect()
         changes = [*self._last_lsn.items(), *self._defined_lsn.items()]
         return frozenset([table_id for table_id, changed_lsn in changes if changed_lsn > lsn])
 

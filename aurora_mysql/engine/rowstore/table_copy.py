@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import sys
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
 from itertools import groupby, takewhile
@@ -11,7 +12,7 @@ from itertools import groupby, takewhile
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import Installer, Records, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
@@ -29,7 +30,7 @@ from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
 
-#: The event loop applies a commit of up to this many rows itself. A worker thread applies larger ones, in such parts.
+#: A commit of up to this many rows is applied before it is visible. A worker thread applies larger ones in parts.
 MAX_INLINE_ROWS = 2000
 #: A commit with this many rows of a table counts as a bulk write. With the second number, it bypasses the memtable.
 _MIN_BULK_ROWS, _MIN_INGESTED_ROWS = 500, 20_000
@@ -99,6 +100,11 @@ class TableCopy:
             return
         self._backlog_rows += count_rows(change)
         self._queue(lsn, change)
+
+    def make_target(self, installer: Installer, table_id: int) -> None:
+        """Let the core apply the changes that :meth:`add_change` would not queue."""
+        layout = self.layout
+        installer.add_target(table_id, self.native, MAX_INLINE_ROWS, layout.max_quick_bytes, _get_min_bulk_rows(layout))
 
     def _is_quick(self, change: TableChange) -> bool:
         return not is_spilled(change) and not self.layout.has_much_text(change.upserts)
@@ -279,10 +285,14 @@ def _convert_change(layout: StoreLayout, change: TableChange) -> tuple[Iterable[
     return deleted, layout.derived_values.extend(rows), []
 
 
+def _get_min_bulk_rows(layout: StoreLayout) -> int:
+    # The rounds of ALTER TABLE only repeat the clients' writes, too few to repay partitions and their merges.
+    return sys.maxsize if layout.table.is_rebuild else _MIN_BULK_ROWS
+
+
 def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:
     deleted, rows, batches = _convert_change(layout, change)
-    # The rounds of ALTER TABLE only repeat the clients' writes, too few to repay partitions and their merges.
-    if len(change.upserts) >= _MIN_BULK_ROWS and not layout.table.is_rebuild:
+    if len(change.upserts) >= _get_min_bulk_rows(layout):
         native.expect_bulk_rows(len(change.upserts))
     native.apply(deleted, rows, lsn, horizon_lsn)
     for batch in batches:

@@ -10,10 +10,11 @@ from functools import cached_property
 
 from aurora_mysql.core import _native
 from aurora_mysql.core._native import StoreError
+from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import LoadPolicy
-from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.store_file import NEWEST, StoreFile
 from aurora_mysql.engine.rowstore.table_copy import ReloadError, TableCopy
 from aurora_mysql.engine.rowstore.unapplied import UnappliedRows
 from aurora_mysql.redo.record import Row
@@ -37,10 +38,14 @@ class TableRows:
         self,
         keys: TableKeys,
         file: StoreFile,
+        collector: Collector,
         on_readable: Callable[[int, _native.Table | None], None],
         on_cold: Callable[[int], None],
     ) -> None:
         self.keys, self._file, self._on_readable, self._on_cold = keys, file, on_readable, on_cold
+        self._collector = collector
+        #: The native table to which the core's installer writes. It is the copy's, while that has no backlog.
+        self.target: _native.Table | None = None
         self.policy = LoadPolicy()
         self.unapplied = UnappliedRows(keys)
         #: The LSN of the newest bulk change, which `unapplied` lacks.
@@ -86,7 +91,7 @@ class TableRows:
             return None
         self.hits += 1
         try:
-            return self._readable.get(key, lsn)
+            return self._readable.get(key, self._resolve(lsn))
         except StoreError as error:
             self.report_failure(error)
             return None
@@ -107,7 +112,7 @@ class TableRows:
             return None
         self.hits += 1
         try:
-            return self._readable.scan(index, ranges, lsn, limit, offset, backwards, sort_by_key)
+            return self._readable.scan(index, ranges, self._resolve(lsn), limit, offset, backwards, sort_by_key)
         except StoreError as error:
             self.report_failure(error)
             return None
@@ -117,13 +122,17 @@ class TableRows:
         self.hits += self._readable is not None
         return None if self._readable is None else (self._readable, lsn)
 
+    def _resolve(self, lsn: int) -> int:
+        """Replace NEWEST, at which a read could see a part of the commit that the core is installing."""
+        return self._collector.collect() if lsn == NEWEST else lsn
+
     def report_failure(self, error: StoreError) -> None:
         assert self._file.store is not None
         self._file.on_failure(self._file.store, error)
 
     def attach(self, copy: TableCopy) -> None:
+        """Pass the commits that are collected from now on to `copy`. :meth:`refresh` must follow."""
         self.copy, copy.on_idle, copy.on_failure = copy, self.refresh, self._handle_failure
-        self.refresh()
 
     def detach(self) -> TableCopy | None:
         """Give up the copy without dropping it, and stop loading."""
@@ -136,18 +145,37 @@ class TableRows:
         return copy
 
     def refresh(self) -> None:
-        """Publish whether the copy has every commit, and make statements wait if it soon will."""
+        """Publish whether the copy has every commit, and make statements wait if it soon will.
+
+        A caller that gives a target a backlog or another owner must have paused the collector before that.
+        """
+        if self.copy is not None and self.copy.is_idle and self.copy.native is not self.target:
+            with self._collector.pause():  # this passes on the uncollected commits, which may become a backlog
+                self._publish()
+        else:
+            self._publish()
+
+    def _publish(self) -> None:
         copy = self.copy
         was_behind, self._is_behind = self._is_behind, copy is not None and copy.is_complete and not copy.is_idle
         readable = copy.native if copy is not None and copy.is_complete and copy.is_idle else None
         if readable is not self._readable:
             self._readable = readable
             self._on_readable(self.keys.table.id, readable)
+        self._set_target(copy if copy is not None and copy.is_idle else None)
         if self._is_behind and not was_behind:
             self.hold_waiters()
             self._on_cold(self.keys.table.id)
         elif not self._is_behind and self.loading is None:
             self.release_waiters()
+
+    def _set_target(self, copy: TableCopy | None) -> None:
+        if copy is None and self.target is not None:
+            self._collector.installer.remove_target(self.keys.table.id)
+            self.target = None
+        elif copy is not None and copy.native is not self.target:
+            copy.make_target(self._collector.installer, self.keys.table.id)
+            self.target = copy.native
 
     def hold_waiters(self) -> None:
         if self.waited is None:

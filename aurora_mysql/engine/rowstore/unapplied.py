@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from weakref import WeakSet
 
 from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.redo.batch import CommitBatch
+from aurora_mysql.redo.record import Commit, Row, TableChange
 
 #: A commit's LSN, and one of its changes.
 LoggedChange = tuple[int, TableChange]
@@ -43,22 +45,29 @@ class ChangeFollower:
 class UnappliedRows:
     """Queues changes, and indexes their rows only when a lookup needs them.
 
-    Bulk changes are not added. A lookup first waits until DuckDB has those.
+    Bulk changes are not added. A lookup first waits until DuckDB has those. No method collects.
     """
 
     def __init__(self, keys: TableKeys) -> None:
         self._keys = keys
-        self._indexed: deque[LoggedChange] = deque()
-        self._new: deque[LoggedChange] = deque()
+        self._indexed: deque[CommitBatch] = deque()
+        self._new: deque[CommitBatch] = deque()
         self._rows: dict[Key, Row | None] = {}
         self._lsns: dict[Key, int] = {}
         self._unique: dict[tuple[str, Key], Row] = {}
         self._followers = WeakSet[ChangeFollower]()
 
-    def add(self, lsn: int, change: TableChange) -> None:
-        self._new.append((lsn, change))
+    def add(self, batch: CommitBatch) -> None:
+        self._new.append(batch)
         for follower in self._followers or ():
-            follower.add(change)
+            for change in self._select(batch.join()):
+                follower.add(change)
+
+    def _select(self, commit: Commit) -> list[TableChange]:
+        return [change for change in commit.changes if change.table_id == self._keys.table.id]
+
+    def _list_batch_images(self, batch: CommitBatch) -> Iterator[tuple[Key, Row | None]]:
+        return chain.from_iterable(map(self.list_images, self._select(batch.join())))
 
     def follow(self) -> ChangeFollower:
         """Return a queue that receives the changes from now on, for as long as it exists."""
@@ -66,26 +75,27 @@ class UnappliedRows:
         return follower
 
     def list_changes(self) -> list[LoggedChange]:
-        return [*self._indexed, *self._new]
+        commits = [commit for batch in (*self._indexed, *self._new) for commit in batch.commits]
+        return [(commit.lsn, change) for commit in commits for change in self._select(commit)]
 
     def discard_up_to(self, applied_lsn: int) -> None:
-        while self._indexed and self._indexed[0][0] <= applied_lsn:
-            lsn, change = self._indexed.popleft()
-            for key, _ in self.list_images(change):
-                if self._lsns.get(key) == lsn:
+        while self._indexed and self._indexed[0].lsn <= applied_lsn:
+            batch = self._indexed.popleft()
+            for key, _ in self._list_batch_images(batch):
+                if self._lsns.get(key) == batch.lsn:
                     self._remove(key)
-        while self._new and self._new[0][0] <= applied_lsn:
+        while self._new and self._new[0].lsn <= applied_lsn:
             self._new.popleft()
 
     def index_rows(self) -> Mapping[Key, Row | None]:
         """Return the newest image of each changed key, or None for a deleted row."""
         while self._new:
-            lsn, change = logged = self._new.popleft()
-            self._indexed.append(logged)
-            for key, row in self.list_images(change):
+            batch = self._new.popleft()
+            self._indexed.append(batch)
+            for key, row in self._list_batch_images(batch):
                 if key in self._rows:
                     self._remove(key)
-                self._rows[key], self._lsns[key] = row, lsn
+                self._rows[key], self._lsns[key] = row, batch.lsn
                 if row is not None:
                     self._unique.update(dict.fromkeys(self._list_unique_values(row), row))
         return self._rows

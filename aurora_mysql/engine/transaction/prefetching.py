@@ -41,13 +41,14 @@ async def should_prefetch(tx: Transaction, table: Table, index: Index) -> bool:
 async def prefetch(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> None:
     """Fetch the rows with the normalized `values` in a unique index, in place of those that were fetched before."""
     stored, rows = await fetch_applied(tx, table, partial(_fetch_by_index, tx, table, index, values))
+    last_lsn = get_last_lsn(tx, table)
     keys, recent, is_key = stored.keys, stored.unapplied.index_rows(), index is table.key_index
     get_value = keys.row_key if is_key else keys.unique[index.name]
     applied = {get_value(row): row for row in rows if keys.row_key(row) not in recent}
     find_recent = recent.get if is_key else partial(stored.unapplied.find_unique, index.name)
     found = {value: find_recent(value) or applied.get(value) for value in values}
     tx.prefetched = tx.prefetched or {}
-    tx.prefetched[table.id, index.name] = get_last_lsn(tx, table), found
+    tx.prefetched[table.id, index.name] = last_lsn, found
 
 
 def _fetch_by_index(

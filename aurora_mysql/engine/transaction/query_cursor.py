@@ -144,8 +144,9 @@ async def _looking_up_newest(
         begin = partial(open_snapshot, store, 0, (), engine.catalog)
         snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, store))
         try:
+            newest_lsn = engine.visible_lsn  # first, so that the next line covers it
             is_newest = _get_last_lsn(tx, in_duckdb) <= snapshot.base_lsn
-            lsn = max(engine.visible_lsn if is_newest else lsn, snapshot.base_lsn)
+            lsn = max(newest_lsn if is_newest else lsn, snapshot.base_lsn)
             for table_id, planned in lookups.items():
                 lookup = await resolve_join(tx, planned, snapshot)
                 is_applied = lookup.table in in_duckdb

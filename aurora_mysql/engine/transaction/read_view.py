@@ -67,6 +67,7 @@ async def take_view(tx: Transaction) -> int:
 
 
 def _open_view(tx: Transaction) -> int:
+    tx.engine.collector.collect()
     lsn = tx.handle.open_view()
     tx.ctx.seen_lsn = max(tx.ctx.seen_lsn, lsn)
     return lsn

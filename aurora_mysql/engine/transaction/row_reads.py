@@ -116,6 +116,8 @@ def has_other_writers(tx: Transaction, table: Table) -> bool:
 
 
 def get_stored(tx: Transaction, table: Table) -> TableRows:
+    """Collect, and return the table's state in the row store."""
+    tx.engine.collector.collect()
     stored = tx.engine.row_store.table(table.id)
     if stored is None:
         raise StalePlanError(table.name)

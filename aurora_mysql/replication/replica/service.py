@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypedDict
 
-from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.replication.replica.channel import Channel
 from aurora_mysql.replication.replica.local_writes import is_local_write
 from aurora_mysql.replication.replica.progress import StopCondition, set_gtids
@@ -49,15 +49,16 @@ class ReplicaService:
     def start(self) -> None:
         """Resume replication in the background if it was running on this cluster's previous writer."""
         self._note_local_write()  # The previous writer's are unknown.
-        self._services.engine.on_committed = self._watch_commits
+        if self._watch_commits not in (listeners := self._services.engine.collector.listeners):
+            listeners.append(self._watch_commits)
         self._resuming = asyncio.create_task(self._resume())
 
     def _note_local_write(self) -> None:
         self._services.status[_LOCAL_WRITE_STATUS] = self._services.engine.visible_lsn
 
-    def _watch_commits(self, items: list[InFlight]) -> None:
+    def _watch_commits(self, batch: CommitBatch) -> None:
         state, catalog = self._store.state, self._services.engine.catalog
-        if state.source.host and any(is_local_write(item.commit, catalog, state) for item in items):
+        if state.source.host and any(is_local_write(commit, catalog, state) for commit in batch.commits):
             self._note_local_write()
 
     async def _resume(self) -> None:

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.gtid_tags import SLOT_COUNT_ID, TagSlot, read_slots
 from aurora_mysql.engine.schema_draft import CommittingDraft
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import encode_commit
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
 from aurora_mysql.replication.source.layout import ANNOTATION_ROW, HISTORY_ROW, Annotation, pack_state_row
@@ -91,17 +91,16 @@ class CommitCapture:
                 return True
         return False
 
-    def add_durable(self, items: Sequence[InFlight]) -> None:
-        for item in items:
-            commit = item.commit
-            if self.table_id not in commit.counters and SLOT_COUNT_ID not in commit.counters and commit.schema is None:
-                continue
+    def add_durable(self, batch: CommitBatch) -> None:
+        logged = batch.list_records(counters=(self.table_id, SLOT_COUNT_ID))
+        if logged:
             self._wakeup.set()
-            if self._records is None or type(item.parts) is SpilledRecords:
+        for last_lsn, epoch, parts, _ in logged:
+            if self._records is None or type(parts) is SpilledRecords:
                 self._records = None
                 return
-            for lsn, part in enumerate(item.parts, commit.lsn - len(item.parts) + 1):
-                self._records.append(RedoRecord(lsn, commit.epoch, lsn == commit.lsn, part))
+            for lsn, part in enumerate(parts, last_lsn - len(parts) + 1):
+                self._records.append(RedoRecord(lsn, epoch, lsn == last_lsn, part))
                 self._queued_bytes += len(part)
             if self._queued_bytes > MAX_QUEUED_BYTES:
                 self._records = None

@@ -328,6 +328,7 @@ class Executor:
         hints: Hints | None,
     ) -> Result:
         """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation."""
+        self.engine.collector.collect()  # counters and GTIDs must include every acknowledged commit
         self.services.status[counter] += 1
         began_s = perf_counter()
         if ctx.statement.running is not None:

@@ -55,7 +55,7 @@ class RowRun:
     def __init__(self, program: RowProgram, attempt: Attempt, tx: Transaction, *, stored_tables: int) -> None:
         self.program, self.attempt, self.execution = program, attempt, attempt.execution
         self.ctx, self.tx, self._stored_tables = attempt.run.ctx, tx, stored_tables
-        self._start_lsn, self._warning_count = tx.engine.visible_lsn, len(self.ctx.warnings)
+        self._start_lsn, self._warning_count = tx.engine.collector.lsn, len(self.ctx.warnings)
         self._fetched, self._owns_view, self._held_view = 0, False, tx.handle.holds_view
         self._effects = EffectsMark(attempt.run, has_effects=program.has_effects)
 
@@ -69,7 +69,7 @@ class RowRun:
         elif not worker_steps:
             request = attempt.step()
         if self._stored_tables and not self.execution.is_finished and not tx.snapshot_lsn:
-            tx.handle.open_view()
+            tx.handle.open_view()  # at `_start_lsn`, because nothing has collected since
             self._owns_view = True
         while request is not None:
             target, arguments = request
@@ -122,7 +122,7 @@ async def start_run(
     latest: bool = False,
     encoder: PacketEncoder | None = None,
 ) -> RowRun | None:
-    """Open the tables of a program, or return None if DuckDB must run it. Advance the run before any other wait."""
+    """Open the tables of a program, or return None if DuckDB must run it. Advance the run before anything collects."""
     has_terms = any([use.has_terms for use in program.tables])
     if is_required := needs_exact_calls(program):
         await load_tables(program, tx)

@@ -223,7 +223,7 @@ def test_instance_outside_the_redo_range_reports_itself_lost(tmp_path: Path) -> 
         await reader.crash()
         # An instance that is ahead of the writer has a divergent history.
         ahead = await Node(tmp_path, "instance-3").open()
-        ahead.engine.visible_lsn = 1000
+        await ahead.engine.ingest([Commit(1000)], 1000)
         ahead.follow(writer)
         await until(lambda: bool(ahead.lost))
         assert "beyond" in ahead.lost[0]

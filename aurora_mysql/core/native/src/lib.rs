@@ -31,6 +31,8 @@ mod folding;
 mod redo;
 mod routing;
 
+mod install;
+
 mod stream;
 mod write;
 

@@ -48,7 +48,8 @@ def innodb_status(services: InstanceServices) -> str:
         f"Log sequence number          {engine.visible_lsn}",
         f"Log applied up to            {engine.applied_lsn}",
         f"Last checkpoint at           {engine.apply_queue.checkpointed_lsn}",
-        f"{len(engine.apply_queue.pending)} commits ({engine.apply_queue.pending_rows} rows) wait for the applier",
+        f"{sum(batch.count for batch in engine.apply_queue.pending)} commits "
+        f"({engine.apply_queue.pending_rows} rows) wait for the applier",
         *_heading("BUFFER POOL AND MEMORY"),
         f"{engine.apply_queue.pending_rows} rows newer than the columns; {engine.row_store.hits} hits, "
         f"{engine.row_store.misses} misses",

@@ -19,6 +19,7 @@ from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import StorageError
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange, diff_rows
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from tests.support.engine_world import ITEMS, OPTIONS, until
@@ -268,6 +269,9 @@ class Queue:
         )
         self.queue.start()
 
+    def add(self, commit: Commit) -> None:
+        self.queue.add(CommitBatch.of(commit))
+
     async def close(self) -> None:
         await self.queue.close()
         close(self.applier)
@@ -287,8 +291,8 @@ def with_queue(path: Path, work: Any, **options: Any) -> None:
 
 def test_a_waiter_does_not_wait_for_the_interval(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
-        q.queue.add(upsert_commit(2, (1, "a", 1)))
+        q.add(create_commit(1, ITEMS))
+        q.add(upsert_commit(2, (1, "a", 1)))
         await q.queue.wait(2)
         assert q.queue.applied_lsn == 2 and not q.queue.pending and q.queue.pending_rows == 0
         await q.queue.wait(1)
@@ -298,10 +302,10 @@ def test_a_waiter_does_not_wait_for_the_interval(tmp_path: Path) -> None:
 
 def test_a_waiter_can_be_ahead_of_the_queue(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         waiter = asyncio.create_task(q.queue.wait(2))
         await until(lambda: q.queue.applied_lsn == 1)
-        q.queue.add(upsert_commit(2, (1, "a", 1)))
+        q.add(upsert_commit(2, (1, "a", 1)))
         await waiter
         assert q.applied == [[1], [2]]
 
@@ -310,7 +314,7 @@ def test_a_waiter_can_be_ahead_of_the_queue(tmp_path: Path) -> None:
 
 def test_commits_are_applied_in_the_background(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         await until(lambda: q.queue.applied_lsn == 1)
 
     with_queue(tmp_path, work, apply_interval_s=0.01)
@@ -318,16 +322,16 @@ def test_commits_are_applied_in_the_background(tmp_path: Path) -> None:
 
 def test_batches_are_larger_without_readers(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         for lsn in range(2, 20):
-            q.queue.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1)))
+            q.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1)))
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.05):
                 await until(lambda: q.applied)
-        q.queue.add(upsert_commit(20, (20, "c20", 1), (21, "c21", 1)))
+        q.add(upsert_commit(20, (20, "c20", 1), (21, "c21", 1)))
         await until(lambda: q.queue.applied_lsn == 20)
         q.queue.record_read()
-        q.queue.add(upsert_commit(21, *[(n, f"d{n}", 1) for n in range(100, 105)]))
+        q.add(upsert_commit(21, *[(n, f"d{n}", 1) for n in range(100, 105)]))
         await until(lambda: q.queue.applied_lsn == 21)
 
     with_queue(tmp_path, work, apply_interval_s=100.0, apply_soon_rows=5, apply_unasked_rows=20)
@@ -335,8 +339,8 @@ def test_batches_are_larger_without_readers(tmp_path: Path) -> None:
 
 def test_pause_in_commits_flushes_the_batch(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
-        q.queue.add(upsert_commit(2, *[(n, f"c{n}", 1) for n in range(1000)]))
+        q.add(create_commit(1, ITEMS))
+        q.add(upsert_commit(2, *[(n, f"c{n}", 1) for n in range(1000)]))
         await until(lambda: q.queue.applied_lsn == 2)
 
     with_queue(tmp_path, work, apply_interval_s=0.01)
@@ -344,9 +348,9 @@ def test_pause_in_commits_flushes_the_batch(tmp_path: Path) -> None:
 
 def test_large_batch_is_published_in_steps(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         for lsn in range(2, 32):
-            q.queue.add(upsert_commit(lsn, *[(lsn * 100 + n, f"c{lsn}.{n}", 1) for n in range(100)]))
+            q.add(upsert_commit(lsn, *[(lsn * 100 + n, f"c{lsn}.{n}", 1) for n in range(100)]))
         await q.queue.wait(3)
         assert 3 <= q.queue.applied_lsn < 31 and q.queue.pending[0].lsn == q.queue.applied_lsn + 1
         await q.queue.wait(31)
@@ -359,12 +363,10 @@ def test_large_batch_is_published_in_steps(tmp_path: Path) -> None:
 
 def test_batches_are_bounded(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         for lsn in range(2, 30):
-            q.queue.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1), (lsn + 100, f"c{lsn + 100}", 1)))
-        q.queue.add(
-            upsert_commit(30, *[(n, f"d{n}", 2) for n in range(1000, 1050)])
-        )  # larger than a batch, but not split
+            q.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1), (lsn + 100, f"c{lsn + 100}", 1)))
+        q.add(upsert_commit(30, *[(n, f"d{n}", 2) for n in range(1000, 1050)]))  # larger than a batch, but not split
         await q.queue.wait(30)
         sizes = [sum(1 if lsn == 1 else 50 if lsn == 30 else 2 for lsn in batch) for batch in q.applied]
         assert all(size <= 11 or size == 50 for size in sizes), sizes
@@ -376,9 +378,9 @@ def test_batches_are_bounded(tmp_path: Path) -> None:
 
 def test_backpressure_limits_pending_rows(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         for lsn in range(2, 20):
-            q.queue.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1)))
+            q.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1)))
         await q.queue.wait_for_capacity()
         assert q.queue.pending_rows <= 5
 
@@ -387,7 +389,7 @@ def test_backpressure_limits_pending_rows(tmp_path: Path) -> None:
 
 def test_applier_failure_reaches_all_waiters(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(upsert_commit(1, (1, "a", 1)))  # no such table
+        q.add(upsert_commit(1, (1, "a", 1)))  # no such table
         early = asyncio.create_task(q.queue.wait(1))
         with pytest.raises(StorageError):
             await early
@@ -400,10 +402,10 @@ def test_applier_failure_reaches_all_waiters(tmp_path: Path) -> None:
 
 def test_checkpoint_waits_for_the_file_lock(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         async with q.queue.file_lock:
             for lsn in range(2, 10):
-                q.queue.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1)))
+                q.add(upsert_commit(lsn, (lsn, f"c{lsn}", 1)))
             await q.queue.wait(9)
             assert q.queue.checkpointed_lsn == 0
             task = asyncio.create_task(q.queue.checkpoint())
@@ -416,8 +418,8 @@ def test_checkpoint_waits_for_the_file_lock(tmp_path: Path) -> None:
 
 def test_row_threshold_triggers_a_checkpoint(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
-        q.queue.add(upsert_commit(2, *[(n, f"c{n}", 1) for n in range(5)]))
+        q.add(create_commit(1, ITEMS))
+        q.add(upsert_commit(2, *[(n, f"c{n}", 1) for n in range(5)]))
         await until(lambda: q.queue.checkpointed_lsn == 2)
 
     with_queue(tmp_path, work, checkpoint_rows=3, apply_interval_s=0.01)
@@ -425,7 +427,7 @@ def test_row_threshold_triggers_a_checkpoint(tmp_path: Path) -> None:
 
 def test_delayed_checkpoint_runs_as_soon_as_possible(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         async with q.queue.file_lock:
             await q.queue.wait(1)
             q.queue._mark_overdue()  # as the timer does, after a minute
@@ -438,14 +440,14 @@ def test_delayed_checkpoint_runs_as_soon_as_possible(tmp_path: Path) -> None:
 
 def test_dropped_table_leaves_no_cache_entries(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
-        q.queue.add(upsert_commit(2, (1, "c1", 1)))
+        q.add(create_commit(1, ITEMS))
+        q.add(upsert_commit(2, (1, "c1", 1)))
         await q.queue.wait(2)
         applier, kept = q.queue._applier, statement_cache._STATEMENTS._statements
         insert = applier._layouts[ITEMS.id]._insert
         assert insert in kept and ITEMS.id in applier.case_stats._tables
         delta = CatalogDelta(tables={(ITEMS.database, ITEMS.name): None})
-        q.queue.add(Commit(3, schema=SchemaChange(delta, (f"DROP TABLE vol.main.{ITEMS.storage_name}",))))
+        q.add(Commit(3, schema=SchemaChange(delta, (f"DROP TABLE vol.main.{ITEMS.storage_name}",))))
         await q.queue.wait(3)
         assert insert not in kept and not applier.case_stats._tables
 
@@ -456,9 +458,9 @@ def test_small_tables_are_checkpointed_after_fewer_rows(tmp_path: Path) -> None:
     """This keeps the file small and frees the memory of replaced rows."""
 
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
+        q.add(create_commit(1, ITEMS))
         for lsn in range(2, 42):  # twenty rows, changed twice
-            q.queue.add(upsert_commit(lsn, (lsn % 20, f"c{lsn}", 1)))
+            q.add(upsert_commit(lsn, (lsn % 20, f"c{lsn}", 1)))
             await q.queue.wait(lsn)
         await until(lambda: q.queue.checkpointed_lsn > 0)
 
@@ -470,8 +472,8 @@ def test_many_small_commits_make_a_checkpoint_due(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, commits, pause_s
 ) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
-        q.queue.add(upsert_commit(2, (1, "c1", 1)))
+        q.add(create_commit(1, ITEMS))
+        q.add(upsert_commit(2, (1, "c1", 1)))
         await q.queue.wait(2)
         await until(lambda: q.queue.checkpointed_lsn == 2)
 
@@ -482,11 +484,11 @@ def test_many_small_commits_make_a_checkpoint_due(
 
 def test_large_tables_are_checkpointed_after_more_rows(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
-        q.queue.add(create_commit(1, ITEMS))
-        q.queue.add(upsert_commit(2, *[(n, f"c{n}", 1) for n in range(100)]))
+        q.add(create_commit(1, ITEMS))
+        q.add(upsert_commit(2, *[(n, f"c{n}", 1) for n in range(100)]))
         await until(lambda: q.queue.checkpointed_lsn == 2)
         for lsn in range(3, 43):
-            q.queue.add(upsert_commit(lsn, (lsn, "again", 1)))
+            q.add(upsert_commit(lsn, (lsn, "again", 1)))
             await q.queue.wait(lsn)
         assert q.queue.checkpointed_lsn == 2
 

@@ -54,9 +54,11 @@ impl Core {
         self.0.workers.stop();
     }
 
-    fn publish(&self, visible_lsn: Lsn, allows_views: bool, is_writer: bool, is_write_guarded: bool) {
+    fn publish(&self, collected_lsn: Lsn, allows_views: bool, is_writer: bool, is_write_guarded: bool) {
         let mut state = self.0.shared.latch();
-        (state.visible_lsn, state.allows_views) = (visible_lsn, allows_views);
+        state.collected_lsn = state.collected_lsn.max(collected_lsn);
+        state.visible_lsn = state.visible_lsn.max(collected_lsn);
+        state.allows_views = allows_views;
         (state.is_writer, state.is_write_guarded) = (is_writer, is_write_guarded);
         drop(state);
         self.0.announce();
@@ -133,8 +135,7 @@ impl Core {
     }
 
     fn get_horizon_lsn(&self) -> Lsn {
-        let state = self.0.shared.latch();
-        state.views.values().map(|view| view.lsn).min().unwrap_or(state.visible_lsn)
+        self.0.shared.latch().find_horizon_lsn()
     }
 
     fn list_views_before(&self, lsn: Lsn) -> Vec<(OwnerId, Lsn)> {

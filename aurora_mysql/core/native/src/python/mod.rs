@@ -8,6 +8,7 @@ mod counters;
 mod execution;
 mod frame;
 mod full_text;
+mod install;
 mod journal;
 mod literals;
 mod locks;
@@ -78,6 +79,7 @@ mod _native {
         execution::Execution,
         frame::Frame,
         full_text::{TextQuery, Tokenizer},
+        install::{InstalledRecords, Installer},
         journal::{CopyFiles, InodeThread, JournalCompletions, JournalThread},
         literals::{fold_long_statement, fold_statement, read_plain_parameters, split_literals, unpack_units},
         locks::{Locks, list_lock_modes},

@@ -24,7 +24,6 @@ use crate::store::definition::Origin;
 use crate::store::entry_buffer::EntryBuffer;
 use crate::store::page_waits::fetch_by_repeating;
 use crate::store::record::{IndexPart, Record, Schema};
-use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
 use crate::store::{self, load};
 use crate::values::columns::Column;
@@ -134,10 +133,7 @@ impl Store {
     }
 
     fn advance(&self, lsn: u64, commit_time_us: u64) {
-        let mut position = self.0.position.lock().unwrap();
-        if lsn > position.lsn {
-            *position = Position { lsn, commit_time_us };
-        }
+        self.0.advance(lsn, commit_time_us);
     }
 
     fn save(

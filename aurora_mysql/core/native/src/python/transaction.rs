@@ -145,7 +145,9 @@ impl Transaction {
     }
 
     fn open_view(&self) -> Lsn {
-        self.lock().open_view(&mut self.core.shared.latch())
+        let mut transaction = self.lock();
+        let state = &mut *self.core.shared.latch();
+        transaction.open_view(state, state.collected_lsn)
     }
 
     fn end_view(&self) {

@@ -28,7 +28,8 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use foldhash::HashMap;
 
-use crate::base::ids::{OwnerId, SessionId};
+use crate::base::ids::{Lsn, OwnerId, SessionId};
+use crate::install::{Installer, Record};
 use crate::locks::Waker;
 use crate::transaction::counters::Counters;
 use crate::transaction::shared::{Shared, Wake};
@@ -74,6 +75,9 @@ pub struct Core {
     pub workers: Arc<Pool>,
     pub commits: CommitQueue,
     pub statistics: Statistics,
+    pub installer: Installer,
+    /// Keeps a thread from writing an older commit mark over a newer one.
+    announcing: Mutex<()>,
     running_samples: RunningSamples,
     pub mailbox: Arc<Mailbox>,
     /// After this time on the monotonic clock, Python must first confirm that no other writer has taken over.
@@ -107,6 +111,8 @@ impl Core {
             commits: CommitQueue::default(),
             statistics: Statistics::default(),
             running_samples: RunningSamples::default(),
+            installer: Installer::new()?,
+            announcing: Mutex::default(),
             mailbox,
             deadline_ns: u64::MAX.into(),
             freshness: Freshness::default(),
@@ -120,14 +126,31 @@ impl Core {
         Some(visit(&mut session.lock().unwrap()))
     }
 
+    /// Installs the writer's durable records, and returns the visible LSN. The installer's listener learns of the rest.
+    pub fn install(&self, records: impl IntoIterator<Item = Record>) -> Lsn {
+        self.installer.install(&self.shared, records);
+        let visible_lsn = self.shared.latch().visible_lsn;
+        self.announce();
+        visible_lsn
+    }
+
+    /// Installs a reader's next record. Returns false, having done nothing, if Python must ingest it.
+    pub fn try_install(&self, record: Record) -> bool {
+        let is_installed = self.installer.try_install(&self.shared, record);
+        self.announce();
+        is_installed
+    }
+
     /// Updates the writer's commit mark, and continues the reads that the visible LSN satisfies.
     pub fn announce(&self) {
+        let announcing = self.announcing.lock().unwrap();
         let (visible_lsn, is_writer) = {
             let state = self.shared.latch();
             (state.visible_lsn, state.is_writer)
         };
         let is_valid = is_writer && !self.has_table_locks.load(SeqCst);
         self.freshness.write_mark(visible_lsn, if is_valid { self.deadline_ns.load(SeqCst) } else { 0 });
+        drop(announcing);
         let mut waiting = self.freshness.waiting.lock().unwrap();
         let ready: Vec<_> = waiting.extract_if(.., |(lsn, _)| *lsn <= visible_lsn).map(|(_, id)| id).collect();
         drop(waiting);

@@ -140,6 +140,14 @@ impl Store {
         table
     }
 
+    /// Records that the store may get rows of the commit `lsn`.
+    pub fn advance(&self, lsn: u64, commit_time_us: u64) {
+        let mut position = self.position.lock().unwrap();
+        if lsn > position.lsn {
+            *position = Position { lsn, commit_time_us };
+        }
+    }
+
     /// Adds rows of the commit `lsn` without any I/O. No open snapshot is older than `horizon_lsn`.
     pub fn apply(&self, table: &Table, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
         self.change_memtable(table, |memtable| {

@@ -255,7 +255,7 @@ impl<'a> Context<'a> {
     fn open_view(&self, transaction: &mut Transaction, state: &mut State) -> Attempt<Lsn> {
         require(state.allows_views || transaction.view_lsn.is_some(), Declined::InstanceState)?;
         transaction.statement.has_opened_view |= self.caller.is_some() && transaction.view_lsn.is_none();
-        Ok(transaction.open_view(state))
+        Ok(transaction.open_view(state, state.visible_lsn))
     }
 
     /// Returns the rows that a plain read of `tables` overlays on the committed ones, unless they are only its own.

@@ -3,7 +3,7 @@
 //! The core and Python run statements in the same transaction, one statement at a time. Other sessions read its write
 //! set for dirty reads and gap locks.
 //!
-//! Committed rows change only on Python's event loop, which makes a commit visible before its locks are released.
+//! Committed rows can change at any time. A commit is visible before its locks are released.
 
 pub mod context;
 pub mod counters;
@@ -140,11 +140,11 @@ impl Transaction {
         self.is_registered
     }
 
-    /// Opens the read view at the visible LSN unless the transaction has one, and returns its LSN.
-    pub fn open_view(&mut self, state: &mut State) -> Lsn {
+    /// Opens the read view at `lsn` unless the transaction has one, and returns its LSN.
+    pub fn open_view(&mut self, state: &mut State, lsn: Lsn) -> Lsn {
         *self.view_lsn.get_or_insert_with(|| {
-            state.views.insert(self.owner.id, View { lsn: state.visible_lsn, is_watched: false });
-            state.visible_lsn
+            state.views.insert(self.owner.id, View { lsn, is_watched: false });
+            lsn
         })
     }
 

@@ -24,6 +24,8 @@ pub struct View {
 #[derive(Default)]
 pub struct State {
     pub visible_lsn: Lsn,
+    /// Python's state has the commits up to here, and Python may read at this LSN without a read view.
+    pub collected_lsn: Lsn,
     /// False while DuckDB lacks a bulk change, because DuckDB could then not serve a new read view.
     pub allows_views: bool,
     pub is_writer: bool,
@@ -44,6 +46,11 @@ pub struct State {
 }
 
 impl State {
+    /// Returns the oldest LSN whose row versions must be kept.
+    pub fn find_horizon_lsn(&self) -> Lsn {
+        self.views.values().map(|view| view.lsn).fold(self.collected_lsn, Lsn::min)
+    }
+
     /// Returns the table's newest visible rows.
     pub fn open(&mut self, id: TableId) -> Attempt<TableSnapshot> {
         let (store, table) = self.readable.get(&id).ok_or(Declined::NotInRowStore)?.clone();

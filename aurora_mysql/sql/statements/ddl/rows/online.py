@@ -35,6 +35,7 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
     state, ctx.activity.state, ctx.activity.stage = ctx.activity.state, work.stage, StageProgress(0, row_count)
     try:
         await work.begin(row_count)
+        run.engine.collector.collect()  # the log must not get earlier commits
         with run.engine.change_logs.follow(work.old, max_bytes) as log:
             if work.scans and (work.is_online or not await batches.is_unwritten(run, work.old)):
                 await _scan(run, work, log, is_ordered=work.needs_order or row_count <= batches.BATCH_ROWS)
@@ -100,8 +101,8 @@ async def _try_lock(turn: AlterTurn) -> bool:
 
 async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     """Process the commits that the log has now. Parts end at commits, so no duplicate is spurious."""
-    _check_can_continue(run, work, log)
     end_lsn, unchecked = run.engine.visible_lsn, list[pa.Table]()
+    _check_can_continue(run, work, log)  # after collecting, which may make the log overflow
     while (change := await log.take(end_lsn)) is not None:
         for rows in _split(work.select_removed(change), work.batch_rows):
             await work.remove(await asyncio.to_thread(batches.build_batch, work.old, rows))

@@ -39,7 +39,7 @@ _PAGE_BYTES: int = VARIABLES["innodb_page_size"].default
 
 def _engine_status(engine: Engine) -> dict[str, int]:
     """Return InnoDB's counters. The row store takes the place of the buffer pool."""
-    locks, store, log = engine.locks.statistics, engine.row_store, engine.log
+    locks, store = engine.locks.statistics, engine.row_store
     total_pages, used_pages = engine.options.row_store_bytes // _PAGE_BYTES, store.file.memory_bytes // _PAGE_BYTES
     return {
         "Innodb_page_size": _PAGE_BYTES,
@@ -50,9 +50,9 @@ def _engine_status(engine: Engine) -> dict[str, int]:
         "Innodb_buffer_pool_pages_free": max(total_pages - used_pages, 0),
         "Innodb_buffer_pool_read_requests": store.hits + store.misses,
         "Innodb_buffer_pool_reads": store.misses,
-        "Innodb_rows_inserted": 0 if log is None else log.rows_inserted,
-        "Innodb_rows_updated": 0 if log is None else log.rows_updated,
-        "Innodb_rows_deleted": 0 if log is None else log.rows_deleted,
+        "Innodb_rows_inserted": engine.collector.rows_inserted,
+        "Innodb_rows_updated": engine.collector.rows_updated,
+        "Innodb_rows_deleted": engine.collector.rows_deleted,
         "Aurora_uncommitted_tables": len(engine.catalog.drafts),
         "Innodb_deadlocks": locks.deadlocks,
         "Innodb_row_lock_current_waits": locks.waiting,
