@@ -77,7 +77,11 @@ def release_commit(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture(scope="session")
 def installed_release(release_commit: str) -> Path:
-    """Return an installation of that release, which is built once from the repository's history and then kept."""
+    return prepare_release(release_commit)
+
+
+def prepare_release(release_commit: str) -> Path:
+    """Return an installation of a release, which is built once from the repository's history and then kept."""
     installation = CARGO_TARGET_DIR / "releases" / f"{release_commit}-{sys.implementation.cache_tag}"
     with lock_build():
         if not installation.exists():

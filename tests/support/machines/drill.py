@@ -54,9 +54,12 @@ def _clock_of(host: Host) -> Path:
     return host.data_dir.with_name(f"clock-{host.number}")
 
 
-class Drill:
-    def __init__(self, fleet: Fleet, load: Load, seed: int) -> None:
-        self._fleet, self._load, self._rng = fleet, load, random.Random(seed)
+class MachineFaults:
+    """Each of `kinds` starts a fault on a machine, and returns the function that ends it."""
+
+    def __init__(self, fleet: Fleet, seed: int) -> None:
+        self._fleet = fleet
+        self._rng = random.Random(seed)
         self.kinds: dict[str, Callable[[Host], Undo]] = {
             "machine killed": self._kill,
             "machine paused": self._pause,
@@ -76,38 +79,6 @@ class Drill:
             "slow disk": self._slow_disk,
             "clock jumps": self._clock_jumps,
         }
-
-    def run(self, count: int) -> Iterator[FaultResult]:
-        """Inject each kind of fault in random order. Two out of three hit the writer's machine."""
-        kinds: list[str] = []
-        for _ in range(count):
-            kinds = kinds or self._rng.sample(list(self.kinds), len(self.kinds))
-            yield self.strike(kinds.pop(), of_writer=self._rng.random() < 2 / 3)
-
-    def strike(self, kind: str, *, of_writer: bool) -> FaultResult:
-        fleet, writes = self._fleet, self._load.writes
-        writer, _ = fleet.writer()
-        epoch = fleet.wait_healthy()["volume"]["epoch"]
-        host = writer if of_writer else fleet[self._rng.choice(self._others(writer))]
-        began_s = time.monotonic()
-        undo = self.kinds[kind](host)
-        try:
-            wait_for(
-                lambda: writes and writes[-1][0] > began_s + _MIN_FAULT_S, 30, f"a write after: {kind}, {host.name}"
-            )
-        finally:
-            undo()
-        after = fleet.wait_healthy(host.number, _RECOVERY_S)["volume"]["epoch"]
-        healed_s = time.monotonic()
-        wait_for(lambda: writes[-1][0] > healed_s, 30, f"a write when it is over: {kind}, {host.name}")
-        ends = sorted([began_s, *(ended_s for _, ended_s in writes if ended_s > began_s)])
-        return FaultResult(kind, of_writer, after > epoch, max(b - a for a, b in pairwise(ends)))
-
-    def shared_epochs(self) -> list[int]:
-        """Return the epochs that had more than one writer."""
-        epochs = Counter(re.findall(r": writer of epoch (\d+) from LSN", self._fleet.logs()))
-        assert epochs, "no log names a writer"
-        return [int(epoch) for epoch, count in epochs.items() if count > 1]
 
     def _others(self, host: Host) -> list[int]:
         return [number for number in (1, 2, 3) if number != host.number]
@@ -171,6 +142,44 @@ class Drill:
     def _clock_jumps(self, host: Host) -> Undo:
         set_clock(host, self._rng.choice((-7200, -30, 30, 7200)))
         return lambda: set_clock(host, 0)
+
+
+class Drill(MachineFaults):
+    def __init__(self, fleet: Fleet, load: Load, seed: int) -> None:
+        super().__init__(fleet, seed)
+        self._load = load
+
+    def run(self, count: int) -> Iterator[FaultResult]:
+        """Inject each kind of fault in random order. Two out of three hit the writer's machine."""
+        kinds: list[str] = []
+        for _ in range(count):
+            kinds = kinds or self._rng.sample(list(self.kinds), len(self.kinds))
+            yield self.strike(kinds.pop(), of_writer=self._rng.random() < 2 / 3)
+
+    def strike(self, kind: str, *, of_writer: bool) -> FaultResult:
+        fleet, writes = self._fleet, self._load.writes
+        writer, _ = fleet.writer()
+        epoch = fleet.wait_healthy()["volume"]["epoch"]
+        host = writer if of_writer else fleet[self._rng.choice(self._others(writer))]
+        began_s = time.monotonic()
+        undo = self.kinds[kind](host)
+        try:
+            wait_for(
+                lambda: writes and writes[-1][0] > began_s + _MIN_FAULT_S, 30, f"a write after: {kind}, {host.name}"
+            )
+        finally:
+            undo()
+        after = fleet.wait_healthy(host.number, _RECOVERY_S)["volume"]["epoch"]
+        healed_s = time.monotonic()
+        wait_for(lambda: writes[-1][0] > healed_s, 30, f"a write when it is over: {kind}, {host.name}")
+        ends = sorted([began_s, *(ended_s for _, ended_s in writes if ended_s > began_s)])
+        return FaultResult(kind, of_writer, after > epoch, max(b - a for a, b in pairwise(ends)))
+
+    def shared_epochs(self) -> list[int]:
+        """Return the epochs that had more than one writer."""
+        epochs = Counter(re.findall(r": writer of epoch (\d+) from LSN", self._fleet.logs()))
+        assert epochs, "no log names a writer"
+        return [int(epoch) for epoch, count in epochs.items() if count > 1]
 
 
 def _instance_pids(host: Host) -> set[int]:

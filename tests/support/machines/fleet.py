@@ -37,6 +37,8 @@ class Host:
         self.process: subprocess.Popen[bytes] | None = None
         self.environment: Mapping[str, str] = {}
         self.hosts_file: Path | None = None
+        #: The time that a start or a command may take.
+        self.timeout_s = 90.0
 
     def _command(self, *arguments: str) -> dict[str, Any]:
         where = ("--config", str(self._config), "--data-dir", str(self.data_dir))
@@ -60,12 +62,13 @@ class Host:
 
     def wait_ready(self) -> None:
         assert self.process is not None
-        wait_for(lambda: "ready\n" in self.output() or self.process.poll() is not None, 60, f"{self.name} to be ready")
+        what = f"{self.name} to be ready"
+        wait_for(lambda: "ready\n" in self.output() or self.process.poll() is not None, self.timeout_s, what)
         assert self.process.poll() is None, self.output()
 
     def cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         with self._network.inside(self.number):
-            return subprocess.run(**self._command(*arguments), capture_output=True, text=True, timeout=90)
+            return subprocess.run(**self._command(*arguments), capture_output=True, text=True, timeout=self.timeout_s)
 
     def run(self, *arguments: str) -> str:
         done = self.cli(*arguments)

@@ -1,0 +1,87 @@
+"""The faults and operations of a run. Each ends before the next begins."""
+
+from __future__ import annotations
+
+import random
+import signal
+from collections.abc import Callable
+from functools import partial
+
+from tests.support.chaos.clients import Clients
+from tests.support.chaos.copies import restore_snapshot, restore_to_time
+from tests.support.chaos.history import History
+from tests.support.chaos.testbed import Testbed
+from tests.support.machines.drill import MachineFaults, Undo
+from tests.support.machines.fleet import Host
+
+#: Takes a machine, and the id of an instance on it.
+Event = Callable[[Host, str], object]
+_MAX_FAULT_S = 8.0
+
+
+class Events:
+    def __init__(self, testbed: Testbed, history: History, clients: Clients, seed: int) -> None:
+        self._testbed = testbed
+        self._clients = clients
+        self._rng = random.Random(seed)
+        self.kinds: dict[str, Event] = {
+            "instance killed": self._kill_instance,
+            "instance paused": self._pause_instance,
+            "everything killed": lambda *_: self._kill_everything(),
+            "disk full": lambda host, _: self._fill_disks([host]),
+            "planned failover": lambda host, _: host.run("failover"),
+            "snapshot restored": lambda host, _: restore_snapshot(testbed, history, host),
+            "time restored": lambda host, _: restore_to_time(testbed, history, host),
+        }
+        faults = MachineFaults(testbed.fleet, seed).kinds
+        if len(testbed.hosts) == 1:
+            names = ["machine paused", "supervisor killed", "slow disk"]
+        else:
+            # After a jump of the clock, the check of a restore couldn't tell which commits belong to a time.
+            names = [name for name in faults if name not in self.kinds and name != "clock jumps"]
+            self.kinds["two disks full"] = lambda *_: self._fill_disks(self._rng.sample(testbed.hosts, 2))
+            self.kinds["all cut"] = lambda *_: self._cut_all()
+        self.kinds |= {name: partial(self._inject, faults[name]) for name in names}
+
+    def _hold(self, *, can_commit: bool) -> None:
+        """Let a fault last. Half of those that the cluster should survive last until it has proved that."""
+        self._clients.watch(self._rng.uniform(0.1, _MAX_FAULT_S))
+        if can_commit and self._rng.random() < 0.5:
+            self._clients.wait_for_commit()
+
+    def _inject(self, fault: Callable[[Host], Undo], host: Host, _instance: str) -> None:
+        undo = fault(host)
+        self._hold(can_commit=len(self._testbed.hosts) > 1)
+        undo()
+
+    def _kill_instance(self, host: Host, instance: str) -> None:
+        host.signal(signal.SIGKILL, instance)
+        self._hold(can_commit=True)
+
+    def _pause_instance(self, host: Host, instance: str) -> None:
+        host.signal(signal.SIGSTOP, instance)
+        self._hold(can_commit=True)
+        host.signal(signal.SIGCONT, instance)
+
+    def _kill_everything(self) -> None:
+        for host in self._testbed.hosts:
+            host.signal(signal.SIGKILL)
+        for host in self._testbed.hosts:
+            host.kill()
+            host.begin()
+
+    def _cut_all(self) -> None:
+        network = self._testbed.fleet.network
+        network.cut([1], [2, 3])
+        network.cut([2], [3])
+        self._hold(can_commit=False)
+        network.heal()
+
+    def _fill_disks(self, hosts: list[Host]) -> None:
+        # The second time also takes the reserve that the writer has released.
+        for _ in range(2):
+            for host in hosts:
+                self._testbed.fill_disk(host)
+            self._hold(can_commit=len(self._testbed.hosts) - len(hosts) >= 2)
+        for host in hosts:
+            self._testbed.free_disk(host)
