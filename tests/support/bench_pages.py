@@ -41,6 +41,12 @@ _BULK_TESTS = {
     "update": "UPDATE",
     "delete": "DELETE",
 }
+#: The layouts of scripts/bench/machines.
+LAYOUTS = {
+    "local": "Three machines, from the writer's machine",
+    "remote": "Three machines, from another machine",
+    "readers": "One machine with two readers",
+}
 _HEADLINE_SCRIPTS = ("oltp_point_select", "oltp_read_write", "oltp_insert")
 
 
@@ -223,6 +229,86 @@ def _render_sysbench(figures: Any) -> Section:
     return Section(_format_table(headings, rows), comparisons, headlines)
 
 
+def _compute_ratio(dividends: Sequence[float], divisors: Sequence[float]) -> float:
+    """Return the median of the rounds' ratios."""
+    return median(a / b for a, b in zip(dividends, divisors, strict=True))
+
+
+def _format_rates(ours: Sequence[float], theirs: Sequence[float]) -> list[str]:
+    return _format_figures(median(ours), median(theirs), _compute_ratio(ours, theirs))
+
+
+def _format_costs(ours: Sequence[float], theirs: Sequence[float]) -> list[str]:
+    return _format_figures(median(ours), median(theirs), _compute_ratio(theirs, ours))
+
+
+def _format_rates_and_costs(run: Any) -> list[str]:
+    return [*_format_rates(run["us"], run["peer"]), *_format_costs(run["cpu_us"]["us"], run["cpu_us"]["peer"])]
+
+
+def _list_rounds(run: Any, key: str) -> list[list[float]]:
+    """Return one figure of each round, for the cluster and for its peer."""
+    return [[sample[key] for sample in run[side]] for side in ("us", "peer")]
+
+
+def _render_commits(figures: Any) -> Section:
+    rows = [[f"`{run['script']}`", str(run["threads"]), *_format_rates_and_costs(run)] for run in figures]
+    headings = ["Workload", "Clients", "Commits per second", "MySQL", "Ratio", "CPU µs per statement", "MySQL", "Ratio"]
+    return Section(_format_table(headings, rows), _render_sysbench(figures).comparisons)
+
+
+def _render_planning(figures: Any) -> Section:
+    alone, beside, queries = (_list_rounds(figures, key) for key in ("alone", "beside", "queries"))
+    kept = [f"{_compute_ratio(*rates):.0%}" for rates in zip(beside, alone, strict=True)]
+    rows = [
+        ["Commits per second, alone", *_format_rates(*alone)],
+        ["Commits per second, beside the other session", *_format_rates(*beside)],
+        ["Share of the rate that is kept", *kept, ""],
+        ["The other session's queries per second", *_format_rates(*queries)],
+    ]
+    comparisons = [
+        Comparison("Commits beside a session that plans", _RATE, _compute_ratio(*beside)),
+        Comparison("Queries that each need a new plan, beside commits", _RATE, _compute_ratio(*queries)),
+    ]
+    return Section(_format_table(["Measure", "aurora-mysql", "MySQL", "Ratio"], rows), comparisons)
+
+
+def _render_machines(figures: Any) -> Section:
+    rows = []
+    comparisons = []
+    local = defaultdict(dict)
+    for run in figures:
+        name = f"{LAYOUTS[run['layout']]}: `{run['script']}`"
+        clients = str(run["threads"])
+        rates = _list_rounds(run, "rate")
+        costs = _format_costs(*_list_rounds(run, "cpu_us"))
+        *_, writer_ratio = _format_costs(*_list_rounds(run, "writer_cpu_us"))
+        lag_ms = median(sample["lag_p99_ms"] for sample in run["us"])
+        rows.append([name, clients, *_format_rates(*rates), *costs, writer_ratio, format_number(lag_ms, 2)])
+        comparisons.append(Comparison(f"{name}, clients: {clients}", _RATE, _compute_ratio(*rates)))
+        if run["layout"] == "local":
+            local[run["script"]][clients] = _format_ratio(comparisons[-1].ratio)
+    headings = ["Workload", "Clients", "Commits per second", "MySQL", "Ratio", "CPU µs per statement", "MySQL", "Ratio"]
+    headlines = [
+        (f"sysbench `{script}` on three machines, clients: {' / '.join(ratios)}", _RATE, " / ".join(ratios.values()))
+        for script, ratios in local.items()
+    ]
+    return Section(_format_table([*headings, "Ratio of the writers' CPU", "Lag p99, ms"], rows), comparisons, headlines)
+
+
+def _render_lag(figures: Any) -> Section:
+    rows = [[str(run["readers"]), *(format_number(run[key], 2) for key in ("rate", "p50", "p99"))] for run in figures]
+    return Section(_format_table(["Readers", "Commits per second", "Median lag, ms", "99th percentile"], rows))
+
+
+def _render_pgbench(figures: Any) -> Section:
+    rows = [
+        [f"`{run['script']}`, {run['mode']}", str(run["clients"]), *_format_rates_and_costs(run)] for run in figures
+    ]
+    headings = ["Transactions per second", "PostgreSQL", "Ratio", "CPU µs per transaction", "PostgreSQL", "Ratio"]
+    return Section(_format_table(["Workload and protocol", "Clients", *headings], rows))
+
+
 def _render_conditions(figures: Any) -> Section:
     rows, comparisons, counted, previous = [], [], [], ""
     for condition in figures["conditions"]:
@@ -300,6 +386,11 @@ _PARTS: dict[str, tuple[Callable[[Any], Section], str]] = {
     "realistic": (_render_realistic, "skewed-data"),
     "growth": (_render_growth, "growth-with-random-keys"),
     "sysbench": (_render_sysbench, "sysbench"),
+    "commits": (_render_commits, "commits"),
+    "planning": (_render_planning, "commits-beside-planning"),
+    "machines": (_render_machines, "commits-with-replicas"),
+    "lag": (_render_lag, "replica-lag"),
+    "pgbench": (_render_pgbench, "pgbench"),
     "conditions": (_render_conditions, "outside-sysbench"),
     "tpch": (_render_tpch, "tpc-h"),
     "schema": (_render_schema, "small-schema-changes"),
@@ -307,6 +398,10 @@ _PARTS: dict[str, tuple[Callable[[Any], Section], str]] = {
     "bulk": (_render_bulk, "large-transactions"),
 }
 PAGE_PARTS = tuple(_PARTS)
+
+
+def render_part(part: str, figures: Any) -> str:
+    return _PARTS[part][0](figures).text
 
 
 def _describe_run(results: Sequence[Result]) -> str:

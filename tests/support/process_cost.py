@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,6 +18,22 @@ def cpu_s(pid: int) -> float:
 def precise_cpu_s(pid: int) -> float:
     """Return :func:`cpu_s` with a resolution of nanoseconds, from the clock that clock_getcpuclockid(3) names."""
     return time.clock_gettime(~pid << 3 | 2)
+
+
+def read_tree_cpu_s(root_pid: int) -> float:
+    """Return the CPU seconds of a process and all its descendants, including those that have ended."""
+    children = defaultdict(list)
+    ticks = {}
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with suppress(FileNotFoundError, ProcessLookupError):  # the process has ended
+            fields = Path(f"/proc/{name}/stat").read_text().rpartition(")")[2].split()
+            children[int(fields[1])].append(int(name))
+            ticks[int(name)] = sum(map(int, fields[11:15]))
+
+    def add_ticks(pid: int) -> int:
+        return ticks[pid] + sum(map(add_ticks, children[pid]))
+
+    return add_ticks(root_pid) / os.sysconf("SC_CLK_TCK")
 
 
 def list_threads(pid: int) -> set[int]:

@@ -32,6 +32,11 @@ def make_results() -> dict[str, Result]:
     queries = [{"query": n, "us_s": [0.01], "peer_s": [ratio / 100], "ratio": ratio} for n, ratio in ((1, 50), (2, 2))]
     phase = {"mean_latency_ms": [0.1, 0.25], "planning_share": 0.01, "plan_count": 3, "shape_count": 90}
     ratios = {"wordpress": {"first": 0.6, "steady": 2}, "gitea": {"first": 0.9, "steady": 8}}
+    replicated = {
+        "us": [{"rate": rate, "cpu_us": 200, "writer_cpu_us": 50, "lag_p99_ms": 4} for rate in (100, 900, 800)],
+        "peer": [{"rate": rate, "cpu_us": 600, "writer_cpu_us": 250, "lag_p99_ms": None} for rate in (50, 450, 100)],
+    }
+    planning = {"alone": 1000, "beside": 900, "queries": 100}
     figures = {
         "applications": [
             phase | {"application": application, "phase": name, "ratio": ratio}
@@ -41,6 +46,11 @@ def make_results() -> dict[str, Result]:
         "realistic": {"rows": 5000, "patterns": patterns},
         "growth": {"memory_mib": 256, "sizes": sizes},
         "sysbench": [insert | {"threads": 1, "ratio": 3}, insert | {"threads": 8, "ratio": 2.5}],
+        "commits": [insert | {"threads": 32, "ratio": 3}],
+        "planning": {"us": [planning | {"beside": 700}], "peer": [planning]},
+        "machines": [replicated | {"layout": "readers", "script": "oltp_insert", "threads": 1}],
+        "lag": [{"readers": 2, "rate": 500, "p50": 1, "p99": 3.21}],
+        "pgbench": [insert | {"script": "tpcb-like", "mode": "simple", "clients": 1}],
         "conditions": {"clients": 8, "conditions": conditions, "first_executions": {"us_s": [1], "peer_s": [0.8]}},
         "tpch": {"scale": 0.1, "queries": queries, "us_s": 0.02, "peer_s": 0.52, "total_ratio": 26},
         "schema": [{"name": "TRUNCATE", "us_ms": 5, "peer_ms": 4}],
@@ -67,6 +77,11 @@ def render(results: dict[str, Result]) -> tuple[str, str]:
         "| A lookup, CPU µs | 40.0 | 120 | 3.0 | 60.0 | 120 | 2.0 |",
         "| An UPDATE, KB written | 2.50 | 2.50 |  | 2.50 | 2.50 |  |",
         "| `oltp_insert` | 1 | 3,000 | 1,000 | 3.0 | 50.0 | 250 |",
+        "| `oltp_insert` | 32 | 3,000 | 1,000 | 3.0 | 50.0 | 250 | 5.0 |",
+        "| Share of the rate that is kept | 70% | 90% |  |",
+        "| One machine with two readers: `oltp_insert` | 1 | 800 | 100 | 2.0 | 200 | 600 | 3.0 | 5.0 | 4.0 |",
+        "| 2 | 500 | 1.0 | 3.2 |",
+        "| `tpcb-like`, simple | 1 | 3,000 | 1,000 | 3.0 | 50.0 | 250 | 5.0 |",
         "| ... that only reads | 400 | 100 | 4.0 |",
         "| Query 2, the weakest | 10.0 | 20.0 | 2.0 |",
         "| Geometric mean |  |  | 10 |",
