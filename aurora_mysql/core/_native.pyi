@@ -121,6 +121,19 @@ class DetachedSocket:
     def __init__(self, socket: HasFileno, tls: TlsSession | None, unread: bytes) -> None: ...
 
 @final
+class TunnelThread:
+    """Relays a gateway's tunnels. A half-closed tunnel ends once it has been idle for `linger_ms`."""
+
+    def __init__(self, linger_ms: int) -> None: ...
+    def fileno(self) -> int:
+        """Return a descriptor that becomes readable when tunnels have ended."""
+    def add(self, id: int, client: DetachedSocket, server: DetachedSocket, codec: str) -> None: ...
+    def abort(self, id: int) -> None: ...
+    def take_ended(self) -> list[tuple[int, str | None]]:
+        """Return the ids of ended tunnels, each with its error unless a connection has simply closed or broken."""
+    def close(self) -> None: ...
+
+@final
 class TlsSession:
     """Holds the TLS state of one connection, which any thread may use."""
 

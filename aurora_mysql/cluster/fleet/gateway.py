@@ -2,6 +2,7 @@
 
 It accepts connections from other machines, and forwards local clients and readers to instances on other machines, using
 the routes that the supervisor last sent. Instances connect over loopback, so TLS costs their event loops nothing.
+Python opens, routes and aborts the tunnels, and the core relays their data.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import json
 import logging
 import random
 import resource
-from collections.abc import Awaitable, Callable
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Unpack
@@ -22,6 +23,7 @@ from aurora_mysql.cluster.fleet import tunnels
 from aurora_mysql.cluster.fleet.fleet_rpc import GatewayPorts, GatewayRoutes, GatewayRpc, PeerRpc
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
+from aurora_mysql.cluster.fleet.tunnel_relay import TunnelRelay
 from aurora_mysql.cluster.fleet.tunnels import StreamPair, TunnelHeader, encode_line
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer, Handlers
@@ -29,10 +31,13 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import MANAGER_PEERS
+from aurora_mysql.core._native import MachineTls
 from aurora_mysql.errors import StorageError
 from aurora_mysql.monitoring.health import HealthCheck, InstanceReport, Probe
 from aurora_mysql.monitoring.metrics_server import MetricsServer
 from aurora_mysql.network.addresses import listen_address
+from aurora_mysql.network.certificates import fingerprint
+from aurora_mysql.network.detachable_streams import DetachableStream, MachineStream
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, is_local_peer, tune_socket
 from aurora_mysql.util.addresses import get_local_port
 from aurora_mysql.util.formats import READABLE_FORMATS, find_oldest_release
@@ -83,6 +88,7 @@ class Gateway:
         #: The remote machine and the kind of each open tunnel. The kind is the tunnel's target, such as "writer", with
         #: the prefix "here: " if the tunnel is inbound.
         self._tunnels: dict[asyncio.Task[object], tuple[str, str]] = {}
+        self._relay = TunnelRelay()
         self._retiring = asyncio.Event()
         self._health = MetricsServer(None, health=HealthCheck(self._state.cluster_id, self._probes))
         self.handlers = Handlers(GatewayRpc.route.bind(self._route), GatewayRpc.retire.bind(self._retire))
@@ -96,16 +102,12 @@ class Gateway:
         own = self._node_dir.own_machine
         max_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
-        listener = ConnectionServer("machine", self._serve_machine, max_connections=_MAX_CONNECTIONS)
+        serve_machine = partial(self._serve_machine, self._node_dir.tls)
+        listener = ConnectionServer("machine", serve_machine, max_connections=_MAX_CONNECTIONS)
         redo = ConnectionServer("redo", self._proxy_redo)
         links = ConnectionServer("link", self._proxy_link, max_connections=_MAX_CONNECTIONS)
         control = ControlServer(self.handlers.handle, self._token)
-        await listener.start(
-            listen_address(own.address),
-            own.port,
-            ssl=self._node_dir.server_context,
-            ssl_handshake_timeout=_HEADER_TIMEOUT_S,
-        )
+        await listener.start(listen_address(own.address), own.port)
         self._redo_port = await redo.start()
         self._link_port = await links.start(backlog=1024)
         await self._health.start(self._config.host, own.health_port)
@@ -124,6 +126,7 @@ class Gateway:
                 task.cancel()
         while self._tunnels:
             await asyncio.wait(list(self._tunnels))
+        self._relay.close()
 
     def _probes(self) -> list[Probe]:
         """Query the instances for every health check, because a dead supervisor's last report would be stale."""
@@ -272,57 +275,60 @@ class Gateway:
         if machine is None:
             return
         tune_socket(local[1].get_extra_info("socket"), idle_s=600)
+        with self._track_tunnel(name, request["to"]):
+            remote = await tunnels.open_relayed_tunnel(self._node_dir, machine, request)
+            await self._relay.relay(
+                DetachableStream(*local), remote, "decompress" if request.get("packed") else "plain"
+            )
 
-        async def relay() -> None:
-            remote = await tunnels.open_tunnel(self._node_dir, machine, request["to"], header=request)
-            await tunnels.relay_streams(local, remote, tunnels.make_decompressor() if request.get("packed") else None)
-
-        await self._track_tunnel(name, request["to"], relay)
-
-    async def _track_tunnel(self, machine: str, kind: str, work: Callable[[], Awaitable[None]]) -> None:
+    @contextlib.contextmanager
+    def _track_tunnel(self, machine: str, kind: str) -> Iterator[None]:
         task = asyncio.current_task()
         assert task is not None
         self._tunnels[task] = machine, kind
         try:
-            await work()
+            yield
         finally:
             del self._tunnels[task]
 
     # -- inbound --------------------------------------------------------------------------------------------------
 
-    async def _serve_machine(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_machine(self, tls: MachineTls, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tune_socket(writer.get_extra_info("socket"))
-        certificate = tunnels.peer_fingerprint(writer)
+        remote = MachineStream(reader, writer, tls.accept())
+        async with asyncio.timeout(_HEADER_TIMEOUT_S):
+            certificate = fingerprint(await remote.shake_hands())
         if not certificate:
-            await self._serve_unauthenticated(reader, writer)
+            await self._serve_unauthenticated(remote)
             return
-        request, roster = await _read_header(reader), self._node_dir.roster
+        request = await _read_header(remote)
+        roster = self._node_dir.roster
         machine = roster.find_by_certificate(certificate)
         if machine is None:  # signed by the cluster's CA, so it is a former member or has only just joined
-            writer.write(
+            remote.write(
                 encode_line({"refused": "this machine is not a member of the cluster", "roster": roster.to_json()})
             )
         elif not set(request.get("versions", ())) & set(PROTOCOL_VERSIONS):
-            writer.write(encode_line({"refused": f"{self._node_dir.name} runs an incompatible release"}))
+            remote.write(encode_line({"refused": f"{self._node_dir.name} runs an incompatible release"}))
         elif release := self._find_needed_release(request):
             refusal = f"the cluster needs release {release} or later on {machine.name}"
             self._problems.report(f"release {machine.name}", logging.WARNING, "refused a machine: %s", refusal)
-            writer.write(encode_line({"refused": refusal}))
+            remote.write(encode_line({"refused": refusal}))
         elif not (port := self._target_port(request)):
-            writer.write(encode_line({"refused": f"{self._node_dir.name} has no {request.get('to')} now"}))
+            remote.write(encode_line({"refused": f"{self._node_dir.name} has no {request.get('to')} now"}))
         else:
-            local = await asyncio.open_connection("127.0.0.1", port)
-            writer.write(encode_line({}))
+            with self._track_tunnel(machine.name, f"here: {request['to']}"):
+                await self._accept_tunnel(remote, request, port)
+
+    async def _accept_tunnel(self, remote: MachineStream, request: TunnelHeader, port: int) -> None:
+        local = DetachableStream(*await asyncio.open_connection("127.0.0.1", port))
+        try:
+            remote.write(encode_line({}))
             if request["to"] in ("writer", "reader"):
-                local[1].write(encode_line({**request, "token": self._token}))
-            recode, gather_s = (
-                (tunnels.make_compressor(), tunnels.BATCH_DELAY_S) if request.get("packed") else (None, 0.0)
-            )
-            await self._track_tunnel(
-                machine.name,
-                f"here: {request['to']}",
-                lambda: tunnels.relay_streams((reader, writer), local, recode, gather_s),
-            )
+                local.write(encode_line({**request, "token": self._token}))
+            await self._relay.relay(remote, local, "compress" if request.get("packed") else "plain")
+        finally:
+            local.abort()
 
     def _find_needed_release(self, request: TunnelHeader) -> str:
         """Return the release to which the sender must upgrade, as after a restore of its disk, or an empty string."""
@@ -343,28 +349,28 @@ class Gateway:
         client_port, redo_port = self._routes["ports"].get(request.get("instance", ""), (0, 0))
         return {"writer": client_port, "reader": client_port, "redo": redo_port}.get(request.get("to", ""), 0)
 
-    async def _serve_unauthenticated(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_unauthenticated(self, remote: MachineStream) -> None:
         """Serve a peer without a certificate. It may only ask to join, and the supervisor checks its join token."""
         if self._unauthenticated >= _MAX_UNAUTHENTICATED:
             return
         self._unauthenticated += 1
         try:
-            header = await _read_header(reader)
+            header = await _read_header(remote)
             if header.get("to") != "join" or not isinstance(header.get("request"), dict):
                 raise ControlError("a client certificate is required")
             control = await ControlClient.connect(self._target_port({"to": "supervisor"}), self._token)
             try:
                 answer = await control.call(PeerRpc.join(request=header["request"]), timeout_s=_JOIN_TIMEOUT_S)
-                writer.write(encode_line(answer))
+                remote.write(encode_line(answer))
             finally:
                 control.close()
         except ControlError as error:
-            writer.write(encode_line({"refused": str(error)}))
+            remote.write(encode_line({"refused": str(error)}))
         finally:
             self._unauthenticated -= 1
 
 
-async def _read_header(reader: asyncio.StreamReader) -> TunnelHeader:
+async def _read_header(reader: asyncio.StreamReader | MachineStream) -> TunnelHeader:
     async with asyncio.timeout(_HEADER_TIMEOUT_S):
         line = await reader.readline()
     try:

@@ -6,29 +6,24 @@ Each side first sends one JSON line: the requested target, and whether it is acc
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
-from collections.abc import Callable, Mapping, Sequence
+import ssl
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
 from typing import NotRequired, TypedDict
-
-import zstandard
 
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest
 from aurora_mysql.network.addresses import resolve_async
 from aurora_mysql.network.certificates import fingerprint
+from aurora_mysql.network.detachable_streams import MachineStream
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
 from aurora_mysql.network.roster import Machine, RosterDocument
 from aurora_mysql.util.formats import READABLE_FORMATS
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
 
 StreamPair = tuple[asyncio.StreamReader, asyncio.StreamWriter]
-Transform = Callable[[bytes], bytes]
 
 _OPEN_TIMEOUT_S = 1.0
-_CHUNK_BYTES, _SMALL_BYTES = 256 << 10, 16 << 10
-#: The batching delay between regions. After an idle period, TCP slow start sends ten packets and then waits for a round
-#: trip, so one packet per commit is too many.
-BATCH_DELAY_S = 0.008
 
 
 class TunnelHeader(TypedDict, total=False):
@@ -83,78 +78,53 @@ def peer_fingerprint(writer: asyncio.StreamWriter) -> str:
 
 
 async def open_tunnel(
-    node_dir: NodeDirectory,
-    machine: Machine,
-    to: str,
-    *,
-    timeout_s: float = _OPEN_TIMEOUT_S,
-    header: TunnelHeader | None = None,
+    node_dir: NodeDirectory, machine: Machine, to: str, *, timeout_s: float = _OPEN_TIMEOUT_S
 ) -> StreamPair:
-    """Open a tunnel to the service `to` on `machine`, with the further keys of `header`. Raises OSError."""
-    writer = None
-    try:
-        async with asyncio.timeout(timeout_s):
-            reader, writer = await asyncio.open_connection(
-                await resolve_async(machine.address), machine.port, ssl=node_dir.client_context, limit=MAX_LINE_BYTES
-            )
+    """Open a tunnel for this process's own requests to the service `to` on `machine`. Raises OSError."""
+    async with _connect(machine, node_dir.client_context, timeout_s) as (reader, writer):
+        _check_server(node_dir, machine, writer.get_extra_info("ssl_object").getpeercert(True))
+        writer.write(_encode_header({"to": to}))
+        _check_answer(machine, await reader.readline())
+        return reader, writer
+
+
+async def open_relayed_tunnel(node_dir: NodeDirectory, machine: Machine, header: TunnelHeader) -> MachineStream:
+    """Open a tunnel that the core can take over. Raises OSError."""
+    async with _connect(machine, None, _OPEN_TIMEOUT_S) as (reader, writer):
+        stream = MachineStream(reader, writer, node_dir.tls.connect())
+        _check_server(node_dir, machine, await stream.shake_hands())
+        stream.write(_encode_header(header))
+        _check_answer(machine, await stream.readline())
+        return stream
+
+
+@asynccontextmanager
+async def _connect(machine: Machine, context: ssl.SSLContext | None, timeout_s: float) -> AsyncIterator[StreamPair]:
+    """Connect to a machine's gateway. The timeout includes the block, and the connection stays open unless it fails."""
+    async with asyncio.timeout(timeout_s):
+        address = await resolve_async(machine.address)
+        reader, writer = await asyncio.open_connection(address, machine.port, ssl=context, limit=MAX_LINE_BYTES)
+        try:
             tune_socket(writer.get_extra_info("socket"))
-            if peer_fingerprint(writer) != machine.certificate:
-                raise ConnectionError(f"the server at {machine.address} is not {machine.name}")
-            node_dir.pinned.remember(writer.get_extra_info("ssl_object").getpeercert(True))
-            own: TunnelHeader = {"versions": PROTOCOL_VERSIONS, "formats": sorted(READABLE_FORMATS), "to": to}
-            writer.write(encode_line({**own, **(header or {})}))
-            line = await reader.readline()
-        if not line.endswith(b"\n"):
-            raise ConnectionError(f"{machine.name} closed the connection")
-        if "refused" in (answer := json.loads(line)):
-            raise RefusedError(answer)
-    except BaseException:
-        if writer is not None and not writer.is_closing():
-            writer.transport.abort()
-        raise
-    return reader, writer
+            yield reader, writer
+        except BaseException:
+            if not writer.is_closing():
+                writer.transport.abort()
+            raise
 
 
-def make_compressor() -> Transform:
-    """Return a streaming compressor. Each chunk is flushed, so the peer can decompress it on arrival."""
-    compressor = zstandard.ZstdCompressor(level=1).compressobj()
-    return lambda chunk: compressor.compress(chunk) + compressor.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK)
+def _check_server(node_dir: NodeDirectory, machine: Machine, certificate: bytes | None) -> None:
+    if certificate is None or fingerprint(certificate) != machine.certificate:
+        raise ConnectionError(f"the server at {machine.address} is not {machine.name}")
+    node_dir.pinned.remember(certificate)
 
 
-def make_decompressor() -> Transform:
-    transform: Transform = zstandard.ZstdDecompressor().decompressobj().decompress
-    return transform
+def _encode_header(header: TunnelHeader) -> bytes:
+    return encode_line({"versions": PROTOCOL_VERSIONS, "formats": sorted(READABLE_FORMATS), **header})
 
 
-async def relay_streams(
-    client: StreamPair, server: StreamPair, transform: Transform | None = None, batch_delay_s: float = 0.0
-) -> None:
-    """Relay bytes both ways until one side closes. A slow reader blocks only the other end of its own tunnel.
-
-    Data from the server side passes through `transform`, and its small chunks are batched for `batch_delay_s`.
-    """
-    pumps = [
-        asyncio.create_task(_pump(client[0], server[1], None)),
-        asyncio.create_task(_pump(server[0], client[1], transform, batch_delay_s)),
-    ]
-    try:
-        await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
-    except asyncio.CancelledError:
-        for _, writer in (client, server):
-            writer.transport.abort()
-        raise
-    finally:
-        for pump in pumps:
-            pump.cancel()
-        server[1].close()
-
-
-async def _pump(
-    source: asyncio.StreamReader, target: asyncio.StreamWriter, transform: Transform | None, batch_delay_s: float = 0.0
-) -> None:
-    with contextlib.suppress(OSError, RuntimeError):  # one end closed, and the caller then closes the other
-        while chunk := await source.read(_CHUNK_BYTES):
-            target.write(chunk if transform is None else transform(chunk))
-            await target.drain()
-            if batch_delay_s and len(chunk) < _SMALL_BYTES:
-                await asyncio.sleep(batch_delay_s)
+def _check_answer(machine: Machine, line: bytes) -> None:
+    if not line.endswith(b"\n"):
+        raise ConnectionError(f"{machine.name} closed the connection")
+    if "refused" in (answer := json.loads(line)):
+        raise RefusedError(answer)

@@ -25,6 +25,7 @@ mod quarantine;
 mod result;
 mod text_rows;
 mod transaction;
+mod tunnels;
 
 mod exec;
 mod folding;

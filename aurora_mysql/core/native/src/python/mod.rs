@@ -33,6 +33,7 @@ mod stream;
 mod text_rows;
 mod tls;
 mod transaction;
+mod tunnels;
 mod volume;
 mod write_set;
 mod writer;
@@ -105,6 +106,7 @@ mod _native {
         text_rows::TextRows,
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
+        tunnels::TunnelThread,
         volume::{CopyProgress, LogBatch, LogFile, LogJob, LogLink, LogNotices, VolumeLog},
         write_set::TableWrites,
         writer::{RowWriter, TableDescription, WritePlan, summarize_update},
