@@ -90,6 +90,11 @@ class Collector:
         finally:
             self.installer.resume()
 
+    def pause_until_next_step(self) -> None:
+        """Keep the committed rows as they are until the caller next suspends. Commits wait meanwhile."""
+        self.installer.pause()
+        asyncio.get_running_loop().call_soon(self.installer.resume)
+
     def drain(self) -> None:
         """Collect, and install the records that wait for the event loop."""
         if not self.installer.reset_timer() or self._has_failed:

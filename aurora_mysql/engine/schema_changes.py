@@ -105,6 +105,7 @@ class SchemaChanges:
         """
         check_names_folded(self._engine.catalog, delta)
         async with self.with_table_exclusive(ctx, lock):
+            self._engine.collector.collect()  # DuckDB must get the tables' last rows before it stages the change
             for key, table in delta.tables.items():
                 if table is None or table.id in delta.drafts:
                     continue

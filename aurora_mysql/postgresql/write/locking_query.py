@@ -109,7 +109,7 @@ class LockingQuery:
         limit = None if wanted is None else wanted + _SPARE_ROWS
         while True:
             first_lsn, candidates = tx.engine.visible_lsn, await self._find(session, tx, params, limit)
-            seen, locked, time_slice = Sighting(first_lsn, tx.engine.visible_lsn), list[Row](), TimeSlice(session.ctx)
+            seen, locked, time_slice = Sighting(first_lsn, tx.engine.collector.lsn), list[Row](), TimeSlice(session.ctx)
             latest, latest_lsn = dict[Row, Row](), 0
             for candidate in candidates:
                 if len(locked) == wanted:

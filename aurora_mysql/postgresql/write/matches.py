@@ -47,7 +47,7 @@ def describe_conflict(current: Row | None) -> PgError:
 
 
 class Sighting(NamedTuple):
-    """The visible LSNs before and after a search, between which it has read its rows."""
+    """The collected LSNs before and after a search, between which it has read its rows."""
 
     first_lsn: int
     last_lsn: int
@@ -98,7 +98,7 @@ class MatchFinder:
         for _ in range(_MAX_SEARCHES):
             seen_lsn = tx.snapshot_lsn if tx.keeps_view else get_last_lsn(tx, table)
             first_lsn, matches = tx.engine.visible_lsn, await self._find(session, tx, params)
-            seen = Sighting(first_lsn, tx.engine.visible_lsn)
+            seen = Sighting(first_lsn, tx.engine.collector.lsn)
             await self._lock(tx, matches)
             if get_last_lsn(tx, table) <= seen_lsn:
                 return matches

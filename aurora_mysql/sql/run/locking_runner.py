@@ -31,6 +31,8 @@ from aurora_mysql.sql.run.supplied_rows import supply_rows
 
 #: A statement fails with a lock wait timeout if what it reads changes this many times under it.
 _MAX_PASSES = 1000
+#: After this many passes, commits wait during each further one. Otherwise steady inserts could outdate them all.
+MAX_CONCURRENT_PASSES = 2
 #: A program that only takes locks may do this much work, which is enough for about 200,000 rows.
 _MAX_LOCKING_WORK = 30_000_000
 #: One instruction sorts a whole list on the event loop, so this allows about 300,000 integers.
@@ -151,6 +153,8 @@ class _Runner:
                 views.append(await open_for_program(tx, use, latest=True, may_scan=may_scan) if uses_store else None)
                 if views[-1] is None and use.is_scanned and not may_scan:
                     return self._give_up(DuckDbReason.FULL_SCAN)
+            if passes >= MAX_CONCURRENT_PASSES or program.has_effects:
+                tx.engine.collector.pause_until_next_step()
             seen_lsns = [get_last_lsn(tx, table) for table in tables]
             attempt = Attempt(program, self._run, list_literals(self._run.params), views, tx.engine.visible_lsn)
             if only_locks or is_required:

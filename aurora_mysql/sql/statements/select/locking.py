@@ -31,6 +31,7 @@ from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.effects_mark import EffectsMark
+from aurora_mysql.sql.run.locking_runner import MAX_CONCURRENT_PASSES
 from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
@@ -143,7 +144,9 @@ async def lock_rows(
     """
     locked: list[set[KeyValues]] = [set() for _ in rows.targets]
     calls = StoredCallRunner(rows, ctx, tx, services)
-    for _ in range(MAX_ROUNDS):
+    for rounds in range(MAX_ROUNDS):
+        if rows.program is not None and (rounds >= MAX_CONCURRENT_PASSES or clause.skip_locked):
+            tx.engine.collector.pause_until_next_step()
         seen_lsns = [get_last_lsn(tx, table) for table in rows.tables]
         effects = EffectsMark(Run(ctx, tx, params), has_effects=bool(rows.stored_calls))
         result: Found | QueryResult | None = await try_run(rows.program, ctx, tx, params, latest=True)
