@@ -1324,40 +1324,6 @@ class VolumeLog:
     def take_simulated_jobs(self) -> list[LogJob]: ...
     def finish_simulated_job(self, job: LogJob, errno: int, fences: Sequence[bytes], has_moved: bool) -> None: ...
 
-@final
-class CopyFiles:
-    """Holds a copy's segment and fence open for a `JournalThread`, with descriptors of its own."""
-
-    def __init__(self, segment: int, fence: int) -> None: ...
-
-@final
-class JournalCompletions:
-    """Collects the results of journal threads. Its descriptor is readable while there are any."""
-
-    def fileno(self) -> int: ...
-    def take(self) -> list[tuple[Callable[[str | None, bytes | None], object], str | None, bytes | None]]:
-        """Return the callback of each finished write, with its two arguments."""
-
-@final
-class JournalThread:
-    """Implements the storage layer's `JournalWriter`. The thread ends with the last reference to this object."""
-
-    def __init__(self, descriptor: int, flags: int, completions: JournalCompletions) -> None: ...
-    def submit(
-        self,
-        writes: Sequence[tuple[object, bytes, int]],
-        entries: bytes,
-        offset: int,
-        done: Callable[[str | None, bytes | None], object],
-    ) -> None:
-        """Start a write. The first item of each of `writes` has a `CopyFiles` as its attribute `handle`."""
-
-@final
-class InodeThread:
-    def __init__(self, completions: JournalCompletions) -> None: ...
-    def submit(self, paths: Sequence[Path], done: Callable[[None, bytes], object]) -> None:
-        """Look up the paths' inode numbers. Raises OSError if another lookup is waiting."""
-
 def is_query(text: bytes) -> bool: ...
 def is_kill(text: bytes) -> bool: ...
 def ends_transaction(text: bytes) -> bool: ...

@@ -1,4 +1,4 @@
-"""Encrypt redo records (docs/internals/formats.md, "Encrypted redo records").
+"""Decrypt redo records (docs/internals/formats.md, "Encrypted redo records"). The core's log encrypts them.
 
 The format is ``0xA1 | key segment (16) | ciphertext | tag (16)``. A key segment is the run of records that one writer
 encrypts with one data key; a new one starts with each epoch and after 10 GiB. Its id is random, so no two writers share
@@ -13,13 +13,11 @@ import struct
 import threading
 from collections import OrderedDict
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers import Cipher
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from cryptography.hazmat.primitives.ciphers.algorithms import AES
-from cryptography.hazmat.primitives.ciphers.modes import GCM
 
 from aurora_mysql.encryption.root_key import SALT_BYTES, TAG_BYTES, RootKey
 from aurora_mysql.errors import CorruptRecordError, KeyUnavailableError
@@ -35,22 +33,24 @@ SEGMENT_BYTES = 10 << 30
 _LSN = struct.Struct(">Q")
 _POSITION = struct.Struct(">QQ?")
 _PREFIX_BYTES = 4
-#: An encryption call holds the GIL, so larger records are encrypted in chunks to let the event loop run.
-_CHUNK_BYTES = 256 << 10
 _MAX_CACHED_KEYS = 64
 
 
-class RedoEncryptor(Protocol):
-    """Encrypts the records of one writer, in any order, each LSN once."""
+@dataclass(frozen=True, slots=True)
+class WriterKey:
+    """Holds what `core/native/src/volume/cipher.rs` needs to derive the data keys of one writer."""
 
-    def encrypt(self, lsn: int, epoch: int, cpl: bool, payload: bytes) -> bytes: ...
+    secret: bytes = field(repr=False)
+    cluster: bytes
+    first_segment: bytes
+    segment_bytes: int
 
 
 class RedoCipher(Protocol):
     """The storage layer's interface to encryption."""
 
-    def new_encryptor(self, entropy: Callable[[int], bytes]) -> RedoEncryptor | None:
-        """Return an encryptor for a new epoch, or None if records are stored unencrypted."""
+    def create_writer_key(self, entropy: Callable[[int], bytes]) -> WriterKey | None:
+        """Return the key for a new epoch, or None if records are stored unencrypted."""
         ...
 
     def decrypt(self, lsn: int, epoch: int, cpl: bool, stored: bytes) -> bytes:
@@ -66,7 +66,7 @@ class RedoCipher(Protocol):
 class PlainRedo:
     """The cipher of an unencrypted cluster."""
 
-    def new_encryptor(self, entropy: Callable[[int], bytes]) -> RedoEncryptor | None:
+    def create_writer_key(self, entropy: Callable[[int], bytes]) -> WriterKey | None:
         return None
 
     def decrypt(self, lsn: int, epoch: int, cpl: bool, stored: bytes) -> bytes:
@@ -84,8 +84,8 @@ class EncryptedRedo:
         self._key_cache: OrderedDict[bytes, AESGCM] = OrderedDict()
         self._lock = threading.Lock()
 
-    def new_encryptor(self, entropy: Callable[[int], bytes]) -> RedoEncryptor | None:
-        return _Encryptor(self._root, self._cluster, entropy)
+    def create_writer_key(self, entropy: Callable[[int], bytes]) -> WriterKey | None:
+        return WriterKey(self._root.secret, self._cluster, entropy(SALT_BYTES), SEGMENT_BYTES)
 
     def decrypt(self, lsn: int, epoch: int, cpl: bool, stored: bytes) -> bytes:
         if stored[:1] != _MAGIC_BYTE or len(stored) < OVERHEAD_BYTES:
@@ -107,38 +107,6 @@ class EncryptedRedo:
             else:
                 self._key_cache.move_to_end(segment)
             return key
-
-
-class _Encryptor:
-    def __init__(self, root: RootKey, cluster: bytes, entropy: Callable[[int], bytes]) -> None:
-        self._root, self._cluster, self._entropy = root, cluster, entropy
-        self._lock = threading.Lock()
-        self._encrypted_bytes = 0
-        self._begin_segment()
-
-    def _begin_segment(self) -> None:
-        segment = self._entropy(SALT_BYTES)
-        data_key = redo_data_key(self._root, self._cluster, segment)
-        self._segment = (AESGCM(data_key), AES(data_key), segment, self._cluster + segment)
-        self._encrypted_bytes = 0
-
-    def encrypt(self, lsn: int, epoch: int, cpl: bool, payload: bytes) -> bytes:
-        with self._lock:
-            if self._encrypted_bytes >= SEGMENT_BYTES:
-                self._begin_segment()
-            self._encrypted_bytes += len(payload)
-            cipher, algorithm, segment, context = self._segment
-        nonce = segment[:_PREFIX_BYTES] + _LSN.pack(lsn)
-        context += _POSITION.pack(lsn, epoch, cpl)
-        if len(payload) <= _CHUNK_BYTES:
-            return b"".join((_MAGIC_BYTE, segment, cipher.encrypt(nonce, payload, context)))
-        encryptor = Cipher(algorithm, GCM(nonce)).encryptor()
-        encryptor.authenticate_additional_data(context)
-        plain = memoryview(payload)
-        parts = [_MAGIC_BYTE, segment]
-        parts += [encryptor.update(plain[at : at + _CHUNK_BYTES]) for at in range(0, len(plain), _CHUNK_BYTES)]
-        parts += (encryptor.finalize(), encryptor.tag)
-        return b"".join(parts)
 
 
 def redo_data_key(root: RootKey, cluster: bytes, segment: bytes) -> bytes:

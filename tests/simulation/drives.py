@@ -11,13 +11,15 @@ from __future__ import annotations
 import copy
 import errno
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Any, NamedTuple
 
-from aurora_mysql.storage.io.disk import CachedWrite, JournalCallback, JournalTarget, OpenMode, write_all, write_durable
-from aurora_mysql.storage.io.native_threads import InodeCallback, WriteCallback
+from aurora_mysql.core._native import LogFile, VolumeLog
+from aurora_mysql.storage.io.disk import OpenMode
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from tests.simulation.kernel import Kernel, Process
+from tests.simulation.log_driver import SimLog
 
 SECTOR_BYTES = 512
 
@@ -147,6 +149,13 @@ class Drives:
         self.inodes = 0
         self.sync_s = 1e-4
         self.switch_rate = 0.5
+        self.fault_watchers: list[tuple[Process, Callable[[], None]]] = []
+
+    def slow_down(self, drive: Drive, factor: float) -> None:
+        drive.latency_factor = factor
+        for process, notify in self.fault_watchers:
+            if process.alive:
+                notify()
 
     def add(self, place: CopyLayout) -> Drive:
         """Add an empty drive on a disk of its own."""
@@ -164,6 +173,14 @@ class Drives:
     def new_inode(self) -> Inode:
         self.inodes += 1
         return Inode(self.inodes)
+
+
+class SharedFile(NamedTuple):
+    """A file or watch of the native log. Synced writes have a descriptor of their own, which gets errors separately."""
+
+    path: Path
+    file: Any
+    synced: Any = None
 
 
 class SimFile:
@@ -198,26 +215,8 @@ class SimFile:
         self.sync(offset, offset + taken)  # like RWF_DSYNC, which leaves the rest of the file unsynced
         return taken
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        kernel, data = self._disk.kernel, b"".join(buffers)
-        if kernel.random.random() < 0.2:
-            return False
-
-        direct = copy.copy(self)  # a descriptor of its own: the errors that it receives are still reported to this one
-
-        def work() -> None:
-            try:
-                durable = direct.write_synced((data,), offset) == len(data)
-            except OSError:
-                durable = False
-            done(durable)
-
-        kernel.spawn(self.process, work)
-        return True
-
-    def for_shared_write(self) -> SimFile | None:
-        """Keep a slow copy out of shared writes, like an injected fault. Its errors do reach those writes."""
-        return self if self._drive.latency_factor == 1.0 else None
+    def share(self, path: Path) -> LogFile:
+        return self._disk.share(SharedFile(path, copy.copy(self), copy.copy(self)))
 
     def sync(self, start: int = 0, end: float = math.inf) -> None:
         inode = self._inode
@@ -281,8 +280,11 @@ class SimFile:
 
 
 class SimWatch:
-    def __init__(self, inode: Inode, size: int) -> None:
-        self._inode, self._size = inode, size
+    def __init__(self, disk: SimDisk, inode: Inode, size: int) -> None:
+        self._disk, self._inode, self._size = disk, inode, size
+
+    def share(self, path: Path) -> LogFile:
+        return self._disk.share(SharedFile(path, self))
 
     def read(self) -> bytes:
         return bytes(self._inode.cache[: self._size])
@@ -294,38 +296,12 @@ class SimWatch:
         pass
 
 
-class SimJournalWriter:
-    """Takes the steps of a native journal thread."""
-
-    def __init__(self, kernel: Kernel, journal: SimFile) -> None:
-        self._kernel, self._journal = kernel, copy.copy(journal)
-
-    def submit(self, writes: list[CachedWrite], entries: bytes, offset: int, done: JournalCallback) -> None:
-        def work() -> None:
-            try:
-                fence = self.write(writes, entries, offset)
-            except OSError as error:
-                done(str(error), None)
-            else:
-                self._kernel.pause(1e-5 * self._kernel.random.random())  # the result waits for the event loop
-                done(None, fence)
-
-        self._kernel.spawn(self._journal.process, work)
-
-    def write(self, writes: list[CachedWrite], entries: bytes, offset: int) -> bytes | None:
-        for target, data, segment_offset in writes:
-            write_all(target.segment, data, segment_offset)
-            assert not target.segment.closed, "a file was closed during a write"
-        write_durable(self._journal, b"", entries, offset)
-        fences = {target.handle.read() for target, _, _ in writes}
-        return fences.pop() if len(fences) == 1 else None
-
-
 class SimDisk:
     """The Disk of one process."""
 
     def __init__(self, drives: Drives, process: Process) -> None:
         self.drives, self.process, self.kernel = drives, process, drives.kernel
+        self.shared_files: list[SharedFile] = []
 
     # -- faults -------------------------------------------------------------------------------------------------
 
@@ -384,7 +360,7 @@ class SimDisk:
         return SimFile(self, drive, inode)
 
     def watch(self, path: Path, size: int) -> SimWatch:
-        return SimWatch(self._inode(path)[1], size)
+        return SimWatch(self, self._inode(path)[1], size)
 
     def names(self, directory: Path) -> list[str]:
         drive = self.drives.by_path[str(directory)]
@@ -406,27 +382,20 @@ class SimDisk:
     def identity(self, path: Path) -> int:
         return self._inode(path)[1].number
 
-    def try_stat_async(self, paths: Sequence[Path], told: InodeCallback) -> bool:
-        if self.kernel.random.random() < 0.2:
-            return False
+    def share(self, file: SharedFile) -> LogFile:
+        self.shared_files.append(file)
+        return LogFile.simulate(len(self.shared_files) - 1)
 
-        def one(path: Path) -> int | None:
-            try:
-                return self.identity(path)
-            except OSError:
-                return None
+    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> SimLog:
+        return SimLog(self, VolumeLog(epoch, recovered_lsn, fence, options, key, is_simulated=True), fence)
 
-        self.kernel.spawn(self.process, lambda: told([one(path) for path in paths]))
-        return True
+    def has_simulated_fault(self, directory: Path) -> bool:
+        """Treat a slow copy on a shared disk as an injected fault, since a real disk would be slow for all of them."""
+        drive = self.drives.by_path[str(directory)]
+        return drive.latency_factor != 1.0 and len(self.drives.on_same_disk(drive)) > 1
 
-    def start_journal_writer(self, journal: SimFile) -> SimJournalWriter | None:
-        return None if self.kernel.random.random() < 0.2 else SimJournalWriter(self.kernel, journal)
-
-    def open_journal_target(self, segment: SimFile, fence: SimWatch) -> JournalTarget:
-        return JournalTarget(segment, fence)
-
-    def has_simulated_faults(self) -> bool:
-        return any(drive.latency_factor != 1.0 for drive in self.drives.all)
+    def watch_faults(self, method: Callable[[], None]) -> None:
+        self.drives.fault_watchers.append((self.process, method))
 
     def device(self, directory: Path) -> int:
         return self.drives.by_path[str(directory)].device

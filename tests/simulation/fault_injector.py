@@ -133,7 +133,7 @@ class Director:
             return
         drive, factor = self._random_drive(), self.random.choice((10.0, 100.0, 1000.0))
         self.world.note(f"drive {drive.id} is {factor} times slower")
-        drive.latency_factor = factor
+        self.world.drives.slow_down(drive, factor)
         self._later(lambda: setattr(drive, "latency_factor", 1.0))
 
     def long_slowdown(self) -> None:
@@ -143,7 +143,7 @@ class Director:
             return
         drive = self.random.choice(self.world.active())
         self.world.note(f"drive {drive.id} is slow for long")
-        drive.latency_factor = self.random.choice((100.0, 1000.0))
+        self.world.drives.slow_down(drive, self.random.choice((100.0, 1000.0)))
         volume, process = writer.volume, writer.process
         for _ in range(60):
             self.world.let_commit(1)

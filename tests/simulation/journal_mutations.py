@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from unittest.mock import ANY
+
+from aurora_mysql.core._native import LogJob
 from aurora_mysql.storage.copies import journal_format, local_copy
 from aurora_mysql.storage.copies.journal_replay import replay_journals
-from aurora_mysql.storage.io.disk import File
-from aurora_mysql.storage.quorum.journal_space import JournalSpace
+from aurora_mysql.storage.volume import journal_link
 from aurora_mysql.storage.volume.journal_link import JournalLink
-from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
-from aurora_mysql.storage.volume.lockstep import Lockstep
-from aurora_mysql.storage.volume.shared_journal import SharedJournal
-from tests.simulation.drives import SimFile
-from tests.simulation.mutations import Mutation, Patch
+from tests.simulation.drives import SharedFile, SimFile
+from tests.simulation.log_driver import SimLog
+from tests.simulation.mutations import Mutation, Patch, skip_fence_reads
 
 
 def _journal_not_synced(patch: Patch) -> None:
@@ -33,13 +33,17 @@ def _readers_do_not_replay(patch: Patch) -> None:
 
 
 def _reused_before_the_sync(patch: Patch) -> None:
-    original = JournalSpace.try_end_round
+    original = SimLog.run_job
 
-    def end_round(self: JournalSpace, wanted_bytes: int, now_s: float) -> bool:
-        self.unsynced.clear()
-        return original(self, wanted_bytes, now_s)
+    def run_job(self: SimLog, job: LogJob) -> None:
+        kind, number, _, _ = job.list_steps()[0]
+        if kind != "sync":
+            original(self, job)
+            return
+        self.finish_simulated_job(job, 0, [], False)
+        self._disk.shared_files[number].file.sync()
 
-    patch(JournalSpace, "try_end_round", end_round)
+    patch(SimLog, "run_job", run_job)
 
 
 def _rotated_without_a_sync(patch: Patch) -> None:
@@ -47,10 +51,7 @@ def _rotated_without_a_sync(patch: Patch) -> None:
 
 
 def _link_not_synced(patch: Patch) -> None:
-    def link(self: JournalLink, journal: SharedJournal) -> None:
-        self._copy.disk.link(journal.path, self._copy.path / journal.path.name)
-
-    patch(JournalLink, "_link", link)
+    patch(journal_link, "link_journal", lambda copy, path, inode: copy.disk.link(path, copy.path / path.name))
 
 
 def _removed_without_a_sync(patch: Patch) -> None:
@@ -63,28 +64,32 @@ def _removed_without_a_sync(patch: Patch) -> None:
 
 
 def _closed_during_a_write(patch: Patch) -> None:
-    def close(self: SharedJournal, segment: File) -> None:
-        segment.close()
-
-    patch(SharedJournal, "close_after_write", close)
+    """The log uses Python's descriptor of a segment."""
+    patch(SimFile, "share", lambda self, path: self._disk.share(SharedFile(path, self, self)))
 
 
 def _no_fence_check_after_the_journal(patch: Patch) -> None:
-    original = LocalCopyWriter.sees_own_fence
-    patch(LocalCopyWriter, "sees_own_fence", lambda self: self._link.journal is not None or original(self))
+    skip_fence_reads(patch, lambda kinds: "write" in kinds)
 
 
 def _no_fence_check_in_lockstep(patch: Patch) -> None:
-    original = Lockstep.try_finish
-    patch(Lockstep, "try_finish", lambda self, fence, now_s: original(self, self._fence, now_s))
+    skip_fence_reads(patch, lambda kinds: kinds.count("write") == 6)
 
 
 def _lockstep_drops_its_batch(patch: Patch) -> None:
-    patch(LocalCopyWriter, "adopt_write", lambda self, batch, began_s: None)
+    """When a write for all copies fails, they continue with the next batch."""
+
+    def finish(self: SimLog, job: LogJob, errno: int, fences: list[bytes], has_moved: bool) -> None:
+        if errno and sum(kind == "write" for kind, *_ in job.list_steps()) == 6:
+            errno = 0
+            fences = [self.own_fence] * 6
+        self.call(self.native.finish_simulated_job, job, errno, fences, has_moved)
+
+    patch(SimLog, "finish_simulated_job", finish)
 
 
 def _checksums_ignored(patch: Patch) -> None:
-    patch(journal_format, "crc32", lambda data, seed: 0)
+    patch(journal_format, "crc32", lambda data, seed: ANY)
 
 
 JOURNAL_MUTATIONS = (

@@ -1,4 +1,7 @@
-"""Deliberate bugs that each break one rule of the volume protocol, to verify that the simulator detects them."""
+"""Deliberate bugs that each break one rule of the volume protocol, to verify that the simulator detects them.
+
+The core has no switch for a bug. A rule of its log is broken by falsifying an input or by dropping an output.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +13,13 @@ from typing import Any
 from aurora_mysql.storage.copies.format import Fence, SegmentHeader
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.copies.segment import SegmentFile
-from aurora_mysql.storage.quorum import membership, recovery, tracker
+from aurora_mysql.storage.quorum import membership, recovery
 from aurora_mysql.storage.quorum.copy_health import CopyHealth
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.membership import Membership, MembershipChange
 from aurora_mysql.storage.quorum.recovery import CopyExtent, CopyReport, RecoveryDecision
 from aurora_mysql.storage.remote.copy_appender import CopyAppender
-from aurora_mysql.storage.volume import lease, takeover, truncation, volume
+from aurora_mysql.storage.volume import lease, takeover, truncation, volume, write_quorum
 from aurora_mysql.storage.volume.copy_writer import CopyWriter
 from aurora_mysql.storage.volume.lease import WriterLease
 from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
@@ -24,7 +27,8 @@ from aurora_mysql.storage.volume.peers import Peers
 from aurora_mysql.storage.volume.scrubber import Scrubber
 from aurora_mysql.storage.volume.truncation import LogTruncator
 from aurora_mysql.storage.volume.write_quorum import WriteQuorum
-from tests.simulation.drives import SimFile
+from tests.simulation.drives import SharedFile, SimFile
+from tests.simulation.log_driver import SimLog
 
 #: Sets an attribute for the time of a test: pytest's monkeypatch.setattr.
 Patch = Callable[[object, str, Any], None]
@@ -43,9 +47,17 @@ class Mutation:
     says: str = ""
 
 
+def skip_fence_reads(patch: Patch, is_skipped: Callable[[list[str]], bool]) -> None:
+    """Make the log see its own fence in the jobs whose kinds of steps satisfy `is_skipped`."""
+
+    def read_fence(self: SimLog, shared: SharedFile, steps: list[tuple[str, int, bytes, int]]) -> bytes:
+        return self.own_fence if is_skipped([kind for kind, *_ in steps]) else shared.file.read()
+
+    patch(SimLog, "read_fence", read_fence)
+
+
 def _write_quorum_of_three(patch: Patch) -> None:
-    original = tracker.quorum_point
-    patch(tracker, "quorum_point", lambda scls: original(scls, 3))
+    patch(write_quorum, "WRITE_QUORUM", 3)
     patch(membership, "WRITE_QUORUM", 3)
 
 
@@ -55,7 +67,7 @@ def _read_quorum_of_two(patch: Patch) -> None:
 
 def _no_fence_check_after_sync(patch: Patch) -> None:
     patch(LocalCopyWriter, "_verify", lambda self: None)
-    patch(LocalCopyWriter, "sees_own_fence", lambda self: True)
+    skip_fence_reads(patch, lambda kinds: "write_synced" in kinds)
     patch(CopyAppender, "check", lambda self: None)
 
 
@@ -73,9 +85,9 @@ def _recovered_tail_shown_at_once(patch: Patch) -> None:
     def start(self: volume.Volume) -> None:
         for writer in self.quorum.writers.values():
             writer.start()
-        self.quorum.tracker.vdl = self._recovered_lsn
 
     patch(volume.Volume, "_start", start)
+    patch(volume.Volume, "vdl", volume.Volume.target_lsn)
 
 
 def _refilling_copies_trusted(patch: Patch) -> None:
@@ -141,6 +153,8 @@ def _zombies_clean_up(patch: Patch) -> None:
 def _batches_after_withdrawal_lost(patch: Patch) -> None:
     """A slow copy rejoins without the records that it missed."""
     patch(volume.Volume, "target_lsn", property(lambda self: self._recovered_lsn))
+    join = volume.Volume.join
+    patch(volume.Volume, "join", lambda self, writer, scl: join(self, writer, max(scl, self.vdl)))
 
 
 def _only_the_new_copies_counted(patch: Patch) -> None:

@@ -48,16 +48,11 @@ def _favor_lockstep(world: World) -> None:
 
 
 def commit_until_lockstep(director: Director) -> None:
-    """Commit until a batch of a lockstep is in flight, or give up after a while."""
+    """Commit until the copies are in lockstep, with one journal write for all in flight, or give up after a while."""
     world = director.world
     for _ in range(100):
         volume = world.writers[-1].volume
-        if (
-            volume
-            and volume.quorum.lockstep
-            and volume.quorum.lockstep.journal.writing
-            and director.random.random() < 0.3
-        ):
+        if volume and volume.log.journaled_copies == len(_ONE_DISK) and director.random.random() < 0.3:
             return
         if world.credit < 2:
             world.let_commit(1)

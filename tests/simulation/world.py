@@ -140,7 +140,6 @@ class World:
         self.cipher: RedoCipher = PLAIN_REDO
         if seed % 4 == 3:
             self.cipher = EncryptedRedo(RootKey("root", seed.to_bytes(KEY_BYTES, "big")), CLUSTER_ID)
-            self.plan.options = replace(self.plan.options, async_encrypt_bytes=self.plan.options.batch_bytes // 2)
         #: Commits of several records are read on demand, as from a temporary file.
         self.spills = seed % 11 < 4 and not only
         if seed % 5 == 2 and not only:

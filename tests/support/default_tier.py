@@ -24,6 +24,7 @@ UNIT = (
     "tests/unit/storage/io",
     "tests/unit/storage/quorum",
     "tests/unit/storage/volume/test_last_copy.py",
+    "tests/unit/storage/volume/test_log.py",
     "tests/unit/storage/volume/test_shared_journal.py",
     "tests/unit/util/test_durable_files.py",
     # Stored formats and keys stay readable

@@ -37,7 +37,6 @@ from aurora_mysql.storage.chunks.scrubber import ChunkScrubber
 from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk
 from aurora_mysql.storage.io.faults import FaultyDisk
-from aurora_mysql.storage.io.native_threads import NativeThreads
 from aurora_mysql.storage.io.runtime import THREADS
 from aurora_mysql.storage.quorum.copy_health import SlowCopyPolicy
 from aurora_mysql.storage.quorum.layout import VolumeOptions, default_layout
@@ -73,13 +72,12 @@ class WriterTerm:
         self,
         instance: InstanceContext,
         volume: Volume,
-        io_threads: NativeThreads,
         lease: WriterLease | None,
     ) -> None:
         self.lease, self._started_lease = lease, lease
         self.placement = Placement(volume, instance.checkpoints, instance.locator)
         self._placement_task: asyncio.Task[None] | None = None
-        self._instance, self._io_threads = instance, io_threads
+        self._instance = instance
         self.volume = volume
         self.stream_port = self.changed_lsn = 0
         self.reserve = CheckpointReserve(instance, volume)
@@ -127,7 +125,6 @@ class WriterTerm:
         Raises:
             AuroraError: the volume can't be opened or read; the engine is still a reader.
         """
-        io_threads = NativeThreads(asyncio.get_running_loop())
         lease: WriterLease | None = None
 
         async def acquire_lease(volume: Volume) -> None:
@@ -146,7 +143,7 @@ class WriterTerm:
                 data_dir=str(instance.directory.root),
                 min_epoch=min_epoch,
                 options=_volume_options(instance.config),
-                disk=FaultyDisk(LocalDisk(io_threads), instance.disk_faults),
+                disk=FaultyDisk(LocalDisk(), instance.disk_faults),
                 cipher=instance.cipher,
                 on_fenced=instance.on_fenced,
                 before_writing=acquire_lease if instance.locator.node_dir.exists else None,
@@ -154,11 +151,10 @@ class WriterTerm:
         except BaseException:
             if lease is not None:
                 lease.end()
-            io_threads.close()
             raise
         if instance.replication is not None:
             instance.replication.binlog.update_capture()  # sessions can commit from the next await on
-        return cls(instance, volume, io_threads, lease)
+        return cls(instance, volume, lease)
 
     async def serve(self) -> None:
         """Start the redo stream and background tasks. In a new cluster, create the administrator account.
@@ -310,7 +306,6 @@ class WriterTerm:
         if self._started_lease is not None:
             self._started_lease.end()
         await asyncio.to_thread(self.volume.close)
-        self._io_threads.close()
         await asyncio.to_thread(self.chunk_scrubber.stop)
         await self.stream.stop()
         if finish_backup:

@@ -2,13 +2,14 @@
 
 An entry holds a batch and its offset in each copy's segment. The bytes at an offset of a segment never change once they
 are written, so an entry is never out of date: any process may apply it, at any time and more than once.
+`core/native/src/volume/format.rs` encodes the entries.
 """
 
 from __future__ import annotations
 
 import re
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from zlib import crc32
 
@@ -18,15 +19,13 @@ _VERSION = 1
 _MAGIC = b"AJE1"
 _PREFIX = struct.Struct("<4sI")  # magic, checksum of the rest
 _HEAD = struct.Struct("<HHIQ")  # version, number of targets, bytes of the batch, round
-_TARGET = struct.Struct("<IQIQ")
+_TARGET = struct.Struct("<IQIQ")  # copy, start LSN and seed of the segment, offset
 _BATCH_FIELDS_BYTES = BATCH_HEADER_BYTES - 4
 _NAME = re.compile(r"journal-([0-9]{10,})-([0-9a-f]{8})")
 
 #: The size of an entry without its targets and the batch's body.
 ENTRY_OVERHEAD_BYTES = _PREFIX.size + _HEAD.size + _BATCH_FIELDS_BYTES
 TARGET_BYTES = _TARGET.size
-#: Encodes where a batch belongs: the copy's id, the segment's start LSN and seed, and the offset in the segment.
-encode_target = _TARGET.pack
 
 #: The (offset, bytes) pairs that belong in one segment.
 Extents = list[tuple[int, bytearray]]
@@ -46,13 +45,6 @@ class JournalName:
     def parse(cls, name: str) -> JournalName | None:
         match = _NAME.fullmatch(name)
         return None if match is None else cls(int(match[1]), int(match[2], 16))
-
-
-def encode_entry(seed: int, round_number: int, targets: Sequence[bytes], header_fields: bytes, body: bytes) -> bytes:
-    """Encode one batch for the encoded `targets`. `header_fields` is the batch's header without its checksum."""
-    head = _HEAD.pack(_VERSION, len(targets), len(header_fields) + len(body), round_number)
-    content = b"".join((head, *targets, header_fields, body))
-    return _PREFIX.pack(_MAGIC, crc32(content, seed)) + content
 
 
 def decode_extents(journal: bytes, seed: int, copy: int) -> dict[tuple[int, int], Extents]:

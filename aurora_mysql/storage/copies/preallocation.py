@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from bisect import insort
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.copies.format import Fence, SegmentHeader
@@ -34,30 +33,6 @@ def estimate_next_start(start_lsn: int, last_lsn: int, used_bytes: int, remainin
     """Estimate the next segment's start LSN, given that start_lsn..last_lsn took `used_bytes`."""
     records = last_lsn + 1 - start_lsn
     return last_lsn + 1 + int(records * remaining_bytes / max(1, used_bytes) * _USED_SHARE)
-
-
-class BatchBoundaries:
-    """LSNs at which a batch must start because a preallocated segment does. Similarly full copies share one."""
-
-    def __init__(self) -> None:
-        self._lsns: list[int] = []
-
-    def reserve_near(self, target_lsn: int, packed_lsn: int) -> int:
-        """Return a boundary above `packed_lsn` and near `target_lsn`, reusing an existing one if possible."""
-        target_lsn = max(target_lsn, packed_lsn + 1)
-        self._lsns = [lsn for lsn in self._lsns if lsn > packed_lsn]
-        nearest = min(self._lsns, key=lambda lsn: abs(lsn - target_lsn), default=NO_LSN)
-        if abs(nearest - target_lsn) <= (target_lsn - packed_lsn) // 4:
-            return nearest
-        insort(self._lsns, target_lsn)
-        return target_lsn
-
-    def after(self, lsn: int) -> int:
-        """Return the first boundary above `lsn`."""
-        for boundary in self._lsns:
-            if boundary > lsn:
-                return boundary
-        return NO_LSN
 
 
 class PendingSegment:

@@ -9,21 +9,15 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
-import logging
 import os
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Literal, Protocol
 
-from aurora_mysql.core._native import CopyFiles, JournalThread
-from aurora_mysql.storage.io.native_threads import InodeCallback, NativeThreads, WriteCallback
+from aurora_mysql.core._native import LogFile, VolumeLog
 from aurora_mysql.util import durable_files, path_checks
-
-log = logging.getLogger(__name__)
 
 OpenMode = Literal["read", "write", "create", "replace"]
 #: The errors of a full disk.
@@ -36,8 +30,6 @@ _FLAGS: dict[OpenMode, int] = {
     "replace": os.O_RDWR | os.O_CREAT | os.O_TRUNC,
 }
 
-#: Larger writes go through the page cache.
-MAX_ASYNC_BYTES = 252 << 10
 #: Larger writes use a loop and a separate sync, because one call may write only a part.
 _ONE_CALL_BYTES = 1 << 20
 #: Linux's values; some builds of Python lack the names in `os`.
@@ -48,6 +40,7 @@ class Watch(Protocol):
     """Reads a file's current contents with one system call. It follows the inode, not the path."""
 
     def read(self) -> bytes: ...
+    def share(self, path: Path) -> LogFile: ...
     def identity(self) -> int: ...
     def close(self) -> None: ...
 
@@ -64,16 +57,8 @@ class File(Protocol):
         """Write `buffers` and sync, in one system call if possible. Return the number of bytes written."""
         ...
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        """Start an asynchronous synced append. `done` is called later, on any thread, with whether it is durable.
-
-        Only one may be in flight per file. Return False, having done nothing, if it can't be started. In that case, or
-        if `done` receives False, retry with `write_synced`, which succeeds or raises the error.
-        """
-        ...
-
-    def for_shared_write(self) -> File | None:
-        """Return this file for a write that other copies wait for, or None while it has a simulated fault."""
+    def share(self, path: Path) -> LogFile:
+        """Open the file, which is at `path`, again for the native log. Simulated faults don't apply to the result."""
         ...
 
     def sync(self) -> None:
@@ -101,31 +86,6 @@ class File(Protocol):
     def close(self) -> None: ...
 
 
-@dataclass(frozen=True, slots=True)
-class JournalTarget:
-    """A copy's segment, free of simulated faults, and what a `JournalWriter` needs to reach it and the fence."""
-
-    segment: File
-    handle: object
-
-
-#: A write to the page cache, without a sync: the target, the data and the offset.
-CachedWrite = tuple[JournalTarget, bytes, int]
-#: Receives the error of a failed write, and the fences' contents if they were read after the sync and are all equal.
-JournalCallback = Callable[[str | None, bytes | None], object]
-
-
-class JournalWriter(Protocol):
-    """Performs all writes of one journal, asynchronously and one at a time."""
-
-    def submit(self, writes: list[CachedWrite], entries: bytes, offset: int, done: JournalCallback) -> None:
-        """Perform `writes`, append and sync `entries`, read the targets' fences, and call `done` on any thread.
-
-        `offset` is the end of the previous entries, or the start of one of the journal's halves.
-        """
-        ...
-
-
 class Disk(Protocol):
     """A file system. Methods raise the same OSError subclasses as the corresponding system calls."""
 
@@ -138,20 +98,13 @@ class Disk(Protocol):
         """Return the inode number, which changes if the file at `path` is replaced."""
         ...
 
-    def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
-        """Look up inode numbers asynchronously for `callback`. Return False if that can't be started."""
+    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:
+        """Return a log that writes the files which this disk shares."""
         ...
 
-    def start_journal_writer(self, journal: File) -> JournalWriter | None:
-        """Return a writer for a result of `for_shared_write`, or None if the caller must do the writing."""
-        ...
-
-    def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
-        """Prepare a copy's open files for writes through a journal."""
-        ...
-
-    def has_simulated_faults(self) -> bool:
-        """Return whether `for_shared_write` may currently refuse any file."""
+    def has_simulated_fault(self, directory: Path) -> bool: ...
+    def watch_faults(self, method: Callable[[], None]) -> None:
+        """Call a bound method whenever a simulated fault has begun, for as long as its object exists."""
         ...
 
     def device(self, directory: Path) -> int:
@@ -182,12 +135,10 @@ class Disk(Protocol):
 
 
 class LocalFile:
-    __slots__ = ("_appender", "_fd", "_is_appending", "_threads")
+    __slots__ = ("_fd",)
 
-    def __init__(self, fd: int, threads: NativeThreads | None = None) -> None:
-        self._fd, self._threads = fd, threads
-        self._appender: JournalThread | None = None
-        self._is_appending = False
+    def __init__(self, fd: int) -> None:
+        self._fd = fd
 
     def read_at(self, size: int, offset: int) -> bytes:
         return os.pread(self._fd, size, offset)
@@ -207,27 +158,8 @@ class LocalFile:
         self.sync()
         return written_bytes
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        threads, data = self._threads, b"".join(buffers)
-        if threads is None or threads.is_closed or self._is_appending or len(data) > MAX_ASYNC_BYTES:
-            return False
-        try:
-            appender = self._appender = self._appender or threads.start_appender(self._fd)
-        except OSError:
-            self._threads = None  # this file system has no direct I/O
-            return False
-        self._is_appending = True
-        appender.submit([], data, offset, partial(self._finish_append, done))
-        return True
-
-    def _finish_append(self, done: WriteCallback, error: str | None, _fence: bytes | None) -> None:
-        if error is not None:
-            self._threads = self._appender = None
-        self._is_appending = False
-        done(error is None)
-
-    def for_shared_write(self) -> File | None:
-        return self
+    def share(self, path: Path) -> LogFile:
+        return LogFile(self._fd, path, is_writable=True)
 
     def sync(self) -> None:
         os.fdatasync(self._fd)
@@ -266,7 +198,6 @@ class LocalFile:
         return os.fstat(self._fd).st_ino
 
     def close(self) -> None:
-        self._threads = self._appender = None  # a write in flight has its own descriptor
         os.close(self._fd)
 
 
@@ -279,6 +210,9 @@ class _LocalWatch:
     def read(self) -> bytes:
         return os.pread(self._fd, self._size, 0)
 
+    def share(self, path: Path) -> LogFile:
+        return LogFile(self._fd, path, is_writable=False)
+
     def identity(self) -> int:
         return os.fstat(self._fd).st_ino
 
@@ -287,13 +221,10 @@ class _LocalWatch:
 
 
 class LocalDisk:
-    """The local file system. With `threads`, it supports asynchronous writes."""
-
-    def __init__(self, threads: NativeThreads | None = None) -> None:
-        self._threads = threads
+    """The local file system."""
 
     def open(self, path: Path, mode: OpenMode) -> File:
-        return LocalFile(os.open(path, _FLAGS[mode] | os.O_CLOEXEC, 0o600), self._threads)
+        return LocalFile(os.open(path, _FLAGS[mode] | os.O_CLOEXEC, 0o600))
 
     def watch(self, path: Path, size: int) -> Watch:
         return _LocalWatch(os.open(path, os.O_RDONLY | os.O_CLOEXEC), size)
@@ -310,27 +241,14 @@ class LocalDisk:
     def identity(self, path: Path) -> int:
         return path.stat().st_ino
 
-    def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
-        return self._threads is not None and self._threads.try_look_up(paths, callback)
+    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:
+        return VolumeLog(epoch, recovered_lsn, fence, options, key)
 
-    def start_journal_writer(self, journal: File) -> JournalWriter | None:
-        if self._threads is None:
-            return None
-        assert isinstance(journal, LocalFile)
-        try:
-            return self._threads.start_appender(journal._fd)
-        except OSError as error:
-            log.info("the journal is written by a Python thread: %s", error)
-            return None
-
-    def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
-        if self._threads is None:
-            return JournalTarget(segment, None)
-        assert isinstance(segment, LocalFile) and isinstance(fence, _LocalWatch)
-        return JournalTarget(segment, CopyFiles(segment._fd, fence._fd))
-
-    def has_simulated_faults(self) -> bool:
+    def has_simulated_fault(self, directory: Path) -> bool:
         return False
+
+    def watch_faults(self, method: Callable[[], None]) -> None:
+        """Do nothing, because this disk simulates no faults."""
 
     def device(self, directory: Path) -> int:
         return directory.stat().st_dev

@@ -6,12 +6,13 @@ import errno
 import os
 import random
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from weakref import WeakMethod
 
-from aurora_mysql.storage.io.disk import Disk, File, JournalTarget, JournalWriter, OpenMode, Watch
-from aurora_mysql.storage.io.native_threads import InodeCallback, WriteCallback
+from aurora_mysql.core._native import LogFile, VolumeLog
+from aurora_mysql.storage.io.disk import Disk, File, OpenMode, Watch
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +34,15 @@ class FaultInjector:
 
     def __init__(self) -> None:
         self._faults: tuple[DiskFault, ...] = ()
+        self._watchers: list[WeakMethod[Callable[[], None]]] = []
+
+    def watch(self, method: Callable[[], None]) -> None:
+        self._watchers = [*(watcher for watcher in self._watchers if watcher() is not None), WeakMethod(method)]
+
+    def _notify_watchers(self) -> None:
+        for watcher in self._watchers:
+            if (method := watcher()) is not None:
+                method()
 
     def add(
         self,
@@ -47,6 +57,7 @@ class FaultInjector:
         prefixes = tuple(f"{directory}/" for directory in directories)
         fault = DiskFault(prefixes, percent, time.monotonic() + seconds, error, delay_ms)
         self._faults = (*self.active(), fault)
+        self._notify_watchers()
 
     def active(self) -> tuple[DiskFault, ...]:
         now_s = time.monotonic()
@@ -96,11 +107,8 @@ class FaultyFile:
         self._injector.inject(self._path, takes_space=True)
         return self._file.write_synced(buffers, offset)
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        return not self._injector.affects(self._path) and self._file.try_write_async(buffers, offset, done)
-
-    def for_shared_write(self) -> File | None:
-        return None if self._injector.affects(self._path) else self._file.for_shared_write()
+    def share(self, path: Path) -> LogFile:
+        return self._file.share(path)
 
     def sync(self) -> None:
         self._injector.inject(self._path)
@@ -163,19 +171,14 @@ class FaultyDisk:
         self._injector.inject(str(path))
         return self._disk.identity(path)
 
-    def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
-        affected = any(self._injector.affects(str(path)) for path in paths)
-        return not affected and self._disk.try_stat_async(paths, callback)
+    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:
+        return self._disk.create_log(epoch, recovered_lsn, fence, options, key)
 
-    def start_journal_writer(self, journal: File) -> JournalWriter | None:
-        return self._disk.start_journal_writer(journal)
+    def has_simulated_fault(self, directory: Path) -> bool:
+        return self._injector.affects(f"{directory}/")
 
-    def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
-        assert isinstance(segment, FaultyFile)
-        return self._disk.open_journal_target(segment._file, fence)
-
-    def has_simulated_faults(self) -> bool:
-        return bool(self._injector._faults)
+    def watch_faults(self, method: Callable[[], None]) -> None:
+        self._injector.watch(method)
 
     def device(self, directory: Path) -> int:
         self._injector.inject(f"{directory}/")

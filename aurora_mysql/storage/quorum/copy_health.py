@@ -57,8 +57,7 @@ class CopyHealth:
     def __init__(self, rules: SlowCopyPolicy) -> None:
         self._rules = rules
         self._interval_s = rules.interval_s
-        self._due_s: float | None = None
-        self._sums: dict[int, list[float]] = {}  # [writes, total seconds] in this interval
+        self._means_s: dict[int, float] = {}  # of this interval
         self._latency_s: dict[int, float] = {}
         self._suspected: dict[int, int] = {}  # consecutive slow intervals
         self._excluded: set[int] = set()
@@ -66,17 +65,9 @@ class CopyHealth:
         self._backoff: dict[int, int] = {}
         self._returned_s: dict[int, float] = {}
 
-    def record_write(self, copy: int, seconds: float, now_s: float) -> bool:
-        """Record the latency of one write. Return whether `evaluate` is due."""
-        entry = self._sums.get(copy)
-        if entry is None:
-            self._sums[copy] = [1, seconds]
-        else:
-            entry[0] += 1
-            entry[1] += seconds
-        if self._due_s is None:
-            self._due_s = now_s + self._interval_s
-        return now_s >= self._due_s and self._rules.after_s > 0
+    def record_write(self, copy: int, seconds: float) -> None:
+        """Record the mean latency of the copy's writes in the current interval."""
+        self._means_s[copy] = seconds
 
     def record_overflow(self, copy: int) -> None:
         """Record that `copy` was excluded because its queue overflowed.
@@ -101,13 +92,14 @@ class CopyHealth:
             pending: the age in seconds of each copy's write in flight.
             can_write: returns whether a set of copies is a write quorum.
         """
-        latencies = {copy: total / count for copy, (count, total) in self._sums.items() if copy in live}
+        if not self._interval_s:
+            return []
+        latencies = {copy: mean_s for copy, mean_s in self._means_s.items() if copy in live}
         for copy, seconds in pending.items():
             # A write that is still pending has taken at least this long.
             if copy in live and (copy in latencies or seconds > self._interval_s):
                 latencies[copy] = max(seconds, latencies.get(copy, 0.0))
-        self._sums.clear()
-        self._due_s = now_s + self._interval_s
+        self._means_s.clear()
         self._latency_s.update(latencies)
         slow: list[SlowCopy] = []
         for copy, took_s in latencies.items():
@@ -168,7 +160,7 @@ class CopyHealth:
     def forget(self, copies: Collection[int]) -> None:
         """Drop the state of copies that have left the membership."""
         for table in (
-            self._sums,
+            self._means_s,
             self._latency_s,
             self._suspected,
             self._fast_since_s,

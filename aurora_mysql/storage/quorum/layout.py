@@ -61,7 +61,6 @@ class VolumeOptions:
         max_queued_bytes: bounds the commits that queue up while the write quorum is lost.
         copy_queue_bytes: bounds one copy's queue. A copy that falls further behind is refilled from its peers.
         scrub_interval_s: the pause between scrubs. A `scrub_bytes_per_s` of 0 disables scrubbing.
-        async_encrypt_bytes: batches of at least this size are encrypted by a copy's thread.
         hold_bytes: the most log that a lagging copy can hold back from truncation.
         tail_copies: one copy in each zone keeps only the end of the log.
         journal_bytes: the size of the journal that the copies on one disk share; 0 disables it. On a real disk it must
@@ -73,13 +72,12 @@ class VolumeOptions:
     segment_bytes: int = 16 << 20
     batch_bytes: int = 8 << 20
     max_queued_bytes: int = 64 << 20
-    copy_queue_batches: int = 256
+    copy_queue_batches: int = 16_384
     copy_queue_bytes: int = 32 << 20
     retry_interval_s: float = 0.25
     watch_interval_s: float = 0.5
     scrub_interval_s: float = 600.0
     scrub_bytes_per_s: int = 16 << 20
-    async_encrypt_bytes: int = 64 << 10
     hold_bytes: int = 1 << 30
     tail_copies: bool = False
     journal_bytes: int = 2 << 20

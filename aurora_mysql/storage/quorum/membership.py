@@ -23,7 +23,10 @@ from typing import Literal, NotRequired, TypedDict
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.quorum.layout import CopyLayout
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM, WRITE_QUORUM
+
+#: Of six copies, any write quorum intersects any read quorum, and two writers can't both have a write quorum.
+WRITE_QUORUM = 4
+READ_QUORUM = 3
 
 Phase = Literal["stable", "replacing", "settling"]
 

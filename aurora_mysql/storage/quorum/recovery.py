@@ -25,8 +25,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.errors import QuorumLostError
 from aurora_mysql.storage.quorum.epochs import EpochHistory
-from aurora_mysql.storage.quorum.membership import Membership
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM
+from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 
 
 @dataclass(frozen=True, slots=True)

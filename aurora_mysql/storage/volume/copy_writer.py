@@ -1,6 +1,7 @@
-"""The base class of the per-copy writers, which append batches, verify the fence, and refill a lost copy.
+"""The base class of the per-copy writers, which refill a copy, grant it to the native log, and take it back.
 
-The subclasses in local_writer.py and remote_writer.py move the batches to the disk.
+While a copy is *granted*, the log writes it without Python. Otherwise its thread *holds* it, and writes the log's
+batches itself: the first of a segment, a spilled one, one that has failed, and all during a simulated fault.
 """
 
 from __future__ import annotations
@@ -8,17 +9,16 @@ from __future__ import annotations
 import contextlib
 import logging
 from abc import ABC, abstractmethod
-from collections import deque
-from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from typing import Generic, Protocol, TypeVar
 
+from aurora_mysql.core._native import CopyProgress, VolumeLog
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError, VolumeFormatError
-from aurora_mysql.storage.copies.batch import Batch
+from aurora_mysql.storage.copies.batch import Batch, build_batch
 from aurora_mysql.storage.copies.copy_directory import MissingCopyError, check_fence
 from aurora_mysql.storage.copies.format import Fence
 from aurora_mysql.storage.copies.local_copy import LocalCopy
-from aurora_mysql.storage.io.disk import NO_SPACE
+from aurora_mysql.storage.io.disk import NO_SPACE, Disk
 from aurora_mysql.storage.io.runtime import Runtime, Worker
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyState, VolumeOptions
@@ -28,9 +28,7 @@ from aurora_mysql.storage.volume.peers import LastCopyError, Peers
 log = logging.getLogger(__name__)
 _FILL_BYTES = 1 << 20
 _JOIN_S = 5.0
-
-#: A copy's id, the LSN up to which it is durable and verified, and the seconds that its last batch took.
-Acknowledgement = tuple[int, int, float]
+_IDLE_WAIT_S = 60.0
 
 
 class CopyQuorum(Protocol):
@@ -40,20 +38,10 @@ class CopyQuorum(Protocol):
     def lock(self) -> AbstractContextManager[object]: ...
     @property
     def needs_baseline(self) -> bool: ...
-    def end_lockstep(self) -> None: ...
     def can_exclude(self, writer: MemberWriter) -> bool: ...
     def on_probe(self, writer: MemberWriter, seconds: float) -> None: ...
     def on_copy_lost(self, writer: MemberWriter, reason: str) -> None: ...
     def on_fenced(self, reason: str) -> None: ...
-
-
-class BatchSource(Protocol):
-    """The part of `GroupCommit` that a copy's writer uses."""
-
-    batches: int
-
-    def reserve_boundary(self, lsn: int) -> int: ...
-    def on_acknowledged(self, acknowledgements: Sequence[Acknowledgement], now_s: float) -> bool: ...
 
 
 class CopyOwner(Protocol):
@@ -64,7 +52,9 @@ class CopyOwner(Protocol):
     @property
     def quorum(self) -> CopyQuorum: ...
     @property
-    def commits(self) -> BatchSource: ...
+    def log(self) -> VolumeLog: ...
+    @property
+    def disk(self) -> Disk: ...
     @property
     def vdl(self) -> int: ...
     @property
@@ -100,15 +90,12 @@ class CopyWriter(ABC, Generic[C]):
         self.copy: C = copy
         self.id = copy.id
         self.state: CopyState = "repairing"
-        self.scl = 0
+        self._log = owner.log
         self._read_scl = read_scl
-        #: True while the copy receives new batches. The volume's lock guards this field and the next four.
+        #: True while the copy receives new batches. The volume's lock guards it.
         self.live = False
-        self.queue: deque[Batch] = deque()
-        self._thread_writes = False
-        self.queued_bytes = 0
-        self.batches_missed = 0  # the backlog with which the copy last joined
-        self.writing_since_s: float | None = None  # for the batch at the head of the queue
+        #: True from a grant until this thread has taken the copy back.
+        self._is_granted = False
         self._damaged = False
         self._kept_reason = ""
         self._cluster_id, self._fence = cluster_id, fence
@@ -119,9 +106,16 @@ class CopyWriter(ABC, Generic[C]):
         self._wakeup = runtime.wakeup_event()
         self._stop = False
         self._fill_from: int | None = None
-        self._baseline_probed_s = 0.0
         self._worker: Worker | None = None
-        self._unused_bytes = 0
+
+    @property
+    def scl(self) -> int:
+        """The LSN up to which the copy is durable and verified."""
+        return self._log.get_progress(self.id).scl
+
+    @scl.setter
+    def scl(self, lsn: int) -> None:
+        self._log.set_scl(self.id, lsn)
 
     def start(self) -> None:
         self._worker = self._runtime.spawn(self._run, f"volume-copy-{self.id}")
@@ -156,7 +150,7 @@ class CopyWriter(ABC, Generic[C]):
     @property
     def unused_bytes(self) -> int:
         """The free space in the current segment."""
-        return self._unused_bytes
+        return self._log.get_progress(self.id).free_bytes
 
     def retire(self) -> None:
         """Ask the thread to exit, without waiting. Any thread may call it, including the copy's own."""
@@ -176,13 +170,8 @@ class CopyWriter(ABC, Generic[C]):
                     self._probe()
                 elif not self.live:
                     self._bring_up()
-                elif self._thread_writes:
-                    self._write_next()
-                else:
-                    self._wakeup.wait(self._options.watch_interval_s)
-                    if self.live and not self._thread_writes and not self._stop:
-                        self._check_idle()
-                        self._probe_baseline()
+                elif not self._advance_held():
+                    self._wait()
                 if self.live and not self._stop:
                     self._maintain()
             except FencedError as error:
@@ -197,10 +186,11 @@ class CopyWriter(ABC, Generic[C]):
                     self.state, self._damaged = "corrupt", True
                 else:
                     self.state = "behind"
-                self._close_segment()
                 self._owner.quorum.on_copy_lost(self, str(error))
+                self._close_segment()
                 if not self._stop:
                     self._wakeup.wait(self._options.retry_interval_s)
+        self._log.withdraw(self.id)
         self._shut_down()
 
     def _maintain(self) -> None:
@@ -213,28 +203,70 @@ class CopyWriter(ABC, Generic[C]):
 
     # -- appending ----------------------------------------------------------------------------------------------
 
-    def try_enqueue(self, batch: Batch) -> bool:
-        """Queue `batch` for `start_writing`, or return False if it overflows. The caller holds the volume's lock."""
-        if self.queue and self._is_full(batch):
+    def _advance_held(self) -> bool:
+        """Store a held copy's history, write its next batch and grant it. Return False if there was nothing to do."""
+        progress = self._log.get_progress(self.id)
+        if progress.is_granted or progress.is_busy or not progress.is_live:
             return False
-        self.queue.append(batch)
-        self.queued_bytes += batch.memory_bytes
+        if self._is_granted:
+            self._is_granted = False
+            self._take_back(progress)
+        if self.history is not self._owner.history:
+            self._store_history()
+            self._owner.on_history_stored(self)
+        has_written = self._write_next()
+        if not self._owner.disk.has_simulated_fault(self.copy.path) and self._prepare_grant():
+            with self._volume_lock:
+                if self.live and self.history is self._owner.history:
+                    self._grant()
+                    self._is_granted = True
+            self.revoke_if_faulty()  # a fault may have begun meanwhile
+        return has_written or self._is_granted
+
+    def _write_next(self) -> bool:
+        """Write and acknowledge the held copy's next batch. Return False if there is none."""
+        with self._volume_lock:
+            batch = self._log.start_held_batch(self.id) if self.history is self._owner.history else None
+        if batch is None:
+            return False
+        try:
+            header_fields, body = batch.encode()
+        except OSError as error:
+            # Nothing can follow an incomplete commit, so only a new writer, whose recovery discards it, can continue.
+            raise FencedError(f"this writer resigns, because it can't read record {batch.first_lsn}: {error}") from None
+        self._write(Batch(batch.first_lsn, batch.last_lsn, header_fields, body))
+        self._log.complete_held_batch(self.id, batch.last_lsn)
+        self._log.announce()
         return True
 
-    def start_writing(self) -> None:
-        """Start writing queued batches or a changed history. The caller holds the volume's lock."""
-        if self.live and not self._thread_writes and (self.queue or self.history is not self._owner.history):
-            self.writing_since_s = self._now_s() if self.queue else None
-            self._thread_writes = True
-            self.wake()
+    def _wait(self) -> None:
+        """Wait for work, and run the periodic checks if none arrives."""
+        is_polling = self._needs_polling() or self._owner.quorum.needs_baseline
+        is_woken = self._wakeup.wait(self._options.watch_interval_s if is_polling else _IDLE_WAIT_S)
+        if self.live and not self._stop and not is_woken:
+            self._check_idle()
+            self._probe_baseline()
 
-    @abstractmethod
-    def _is_full(self, batch: Batch) -> bool:
-        """Return whether `batch` would overflow the queue."""
+    def revoke_if_faulty(self) -> None:
+        """Take the copy from the log if it has a simulated fault, which only Python applies. Any thread may call it."""
+        if self._owner.disk.has_simulated_fault(self.copy.path):
+            self._log.revoke(self.id)
 
-    @abstractmethod
-    def _write_queued(self) -> None:
-        """Write and acknowledge batches from the head of the queue."""
+    def _needs_polling(self) -> bool:
+        """Return whether `_check_idle` must run every `watch_interval_s`."""
+        return True
+
+    def _prepare_grant(self) -> bool:
+        """Do the I/O that a grant needs. Return False if the copy must stay held."""
+        return False
+
+    def _grant(self) -> None:
+        """Let the log write the copy. The caller holds the volume's lock."""
+        return
+
+    def _take_back(self, progress: CopyProgress) -> None:
+        """Raise the error, if any, for which the log has handed the copy back. Nothing is in flight."""
+        return
 
     @abstractmethod
     def _write(self, batch: Batch) -> None:
@@ -259,35 +291,9 @@ class CopyWriter(ABC, Generic[C]):
         """Run the periodic checks while the thread has nothing to write."""
         self._verify_paths()
 
-    def _try_reset(self) -> bool:
-        """Reset the write state. Return False while an asynchronous write is still in flight."""
-        with self._volume_lock:
-            self._thread_writes = False
-        return True
-
     def sees_own_fence(self) -> bool:
         """Return True if a cheap check shows that the fence is this writer's; False is inconclusive."""
         return False
-
-    def _complete_batch(self, batch: Batch, now_s: float) -> float:
-        """Dequeue a durable, verified batch and return its latency. The caller holds the volume's lock."""
-        began_s, self.writing_since_s = self.writing_since_s, None
-        self.scl = batch.last_lsn
-        if self.queue and self.queue[0] is batch:
-            self.queue.popleft()
-            self.queued_bytes -= batch.memory_bytes
-        return 0.0 if began_s is None else now_s - began_s
-
-    def _write_next(self) -> None:
-        """Write the changed history or the queued batches on the copy's thread."""
-        if self.history is not self._owner.history:
-            self._store_history()
-            self._owner.on_history_stored(self)
-        elif self.queue:
-            self._write_queued()
-        with self._volume_lock:
-            self._thread_writes = False
-            self.start_writing()
 
     def verify_fence(self) -> None:
         """Verify the fence from any thread. Raises FencedError, or OSError or StorageError if the check fails."""
@@ -311,10 +317,8 @@ class CopyWriter(ABC, Generic[C]):
         self._wakeup.wait(self._options.retry_interval_s)
 
     def _probe_baseline(self) -> None:
-        """Periodically measure this live copy's latency as a baseline, while another copy is excluded."""
-        now_s = self._now_s()
-        if self._owner.quorum.needs_baseline and now_s - self._baseline_probed_s >= self._options.watch_interval_s:
-            self._baseline_probed_s = now_s
+        """Measure this live copy's latency as a baseline, while another copy is excluded."""
+        if self._owner.quorum.needs_baseline:
             with contextlib.suppress(OSError):  # regular writes report failures
                 self._owner.quorum.on_probe(self, self._measure_latency_s())
 
@@ -331,9 +335,10 @@ class CopyWriter(ABC, Generic[C]):
 
         The history must be stored only after the copy is filled (see quorum/recovery.py).
         """
-        if not self._try_reset():
-            self._wakeup.wait(self._options.retry_interval_s)  # an asynchronous write is still in flight
+        if self._log.get_progress(self.id).is_busy:
+            self._wakeup.wait(self._options.retry_interval_s)
             return
+        self._is_granted = False
         self._close_segment()
         self.history = None
         if self.state not in ("missing", "full"):
@@ -384,7 +389,6 @@ class CopyWriter(ABC, Generic[C]):
             self._store_history()
             if self._stop:
                 return
-        self.state = "ok"
 
     def _verify_replaceable(self) -> None:
         """Raise like `Peers.verify_replaceable`, and log each new reason once."""
@@ -403,16 +407,16 @@ class CopyWriter(ABC, Generic[C]):
         run_epoch = size = 0
         next_lsn = scl + 1
         for record in self._owner.peers.read(next_lsn, target, self.id):
-            self.scl = max(self.scl, next_lsn - len(run) - 1)
             if run and (record.epoch != run_epoch or size >= _FILL_BYTES):
-                self._write(Batch(run_epoch, next_lsn - len(run), tuple(run), vdl))
+                self._write(build_batch(run_epoch, next_lsn - len(run), run, vdl))
+                self.scl = next_lsn - 1
                 run, size = [], 0
             run_epoch = record.epoch
             run.append((record.payload, record.cpl))
             size += len(record.payload)
             next_lsn += 1
         if run:
-            self._write(Batch(run_epoch, next_lsn - len(run), tuple(run), vdl))
+            self._write(build_batch(run_epoch, next_lsn - len(run), run, vdl))
         if next_lsn <= target:
             # If the peers truncated these records while this copy was away, it must be rebuilt from their first LSN.
             self._damaged = self._damaged or next_lsn < self._owner.peers.log_start(self.id)

@@ -1,4 +1,4 @@
-"""Connect each local copy to the journal of its disk, and sync the copy's segment in the background.
+"""Connect each local copy to the journal of its disk. `core/native/src/volume/local.rs` writes it.
 
 A journal is one file with a hard link in the directory of each of its copies. A copy therefore stays self-contained:
 it can be read, moved or lost without the others.
@@ -6,33 +6,39 @@ it can be read, moved or lost without the others.
 
 from __future__ import annotations
 
-import errno
 import logging
 import math
-from contextlib import ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
 
-from aurora_mysql.storage.copies.journal_format import JournalName
+from aurora_mysql.core._native import LogFile
+from aurora_mysql.storage.copies.journal_file import create_journal, link_journal
 from aurora_mysql.storage.copies.local_copy import LocalCopy
-from aurora_mysql.storage.io.disk import File, write_all
+from aurora_mysql.storage.io.disk import File
 from aurora_mysql.storage.io.runtime import Runtime
-from aurora_mysql.storage.quorum.layout import VolumeOptions, cached_path
+from aurora_mysql.storage.quorum.layout import VolumeOptions
 from aurora_mysql.storage.volume.copy_writer import CopyOwner
-from aurora_mysql.storage.volume.shared_journal import JournalMember, SharedJournal
-from aurora_mysql.util.threads import NoThreadError
 
 log = logging.getLogger(__name__)
 
-#: A journal is created only if the disk has this many times its size free, because segments need the space more.
-_FREE_SPACE_FACTOR = 4
+
+class Journal(NamedTuple):
+    """Identifies a journal of the log. `path` is the link of the copy that created it."""
+
+    id: int
+    path: Path
+    inode: int
 
 
 @dataclass(slots=True)
 class DiskGroup:
     """The live copies on one disk, and their newest journal. The volume's lock guards it."""
 
-    copies: list[JournalMember] = field(default_factory=list)
-    journal: SharedJournal | None = None
+    copies: list[JournalLink] = field(default_factory=list)
+    journal: Journal | None = None
     is_creating: bool = False
 
 
@@ -40,49 +46,57 @@ class JournalLink:
     """One copy's use of a journal. The copy's own thread does all I/O, so a copy that hangs delays no other.
 
     Args:
+        wake: wakes that thread.
         groups: the volume's groups by device number, shared by all of its links.
     """
 
     def __init__(
         self,
         copy: LocalCopy,
-        member: JournalMember,
+        wake: Callable[[], None],
         groups: dict[int, DiskGroup],
         owner: CopyOwner,
         options: VolumeOptions,
         runtime: Runtime,
     ) -> None:
-        self._copy, self._member, self._groups = copy, member, groups
-        self._owner, self._options, self._runtime = owner, options, runtime
+        self._copy = copy
+        self._wake = wake
+        self._groups = groups
+        self._log = owner.log
+        self._lock = owner.quorum.lock
+        self._options = options
+        self._runtime = runtime
         self._group: DiskGroup | None = None
         self._retry_at_s = -math.inf
         self._has_warned = False
-        #: Set while the copy has a durable link to the journal. Changed under the volume's lock.
-        self.journal: SharedJournal | None = None
+        #: This reference keeps the log from closing the file under its lock.
+        self._log_file: LogFile | None = None
+        #: Set while the copy has a durable link to the journal.
+        self.journal: Journal | None = None
 
-    def has_volume_journal(self) -> bool:
-        """Return whether any of the volume's disks has had a journal. Any thread with the volume's lock may ask."""
-        return any(group.journal is not None for group in self._groups.values())
+    @property
+    def is_pending(self) -> bool:
+        """True if the copy has no journal, but may get one by trying again."""
+        options = self._options
+        is_wanted = options.journal_bytes > 0 and self._log.batches >= options.journal_after_batches
+        return is_wanted and self.journal is None and (self._group is None or len(self._group.copies) > 1)
 
     def maintain(self, segment: File) -> None:
-        """Sync the live copy's `segment` if that is due, leave a retired journal, and join the disk's current one.
+        """Leave a retired journal, and join the disk's current one. `segment` is the live copy's.
 
         Raises:
             OSError: the copy has failed. The caller must :meth:`abandon` the journal.
         """
-        if self.journal is not None:
-            self._sync_if_due(self.journal, segment)
-            if self.journal.is_retired:
-                self.release(segment)
-        options = self._options
-        is_wanted = options.journal_bytes > 0 and self._owner.commits.batches >= options.journal_after_batches
-        if self.journal is None and is_wanted and self._runtime.now_s() >= self._retry_at_s:
+        if self.journal is not None and not self._log.has_journal(self.journal.id):
+            self.release(segment)
+        if self.is_pending and self._runtime.now_s() >= self._retry_at_s:
             try:
                 self._join()
-            except (OSError, NoThreadError) as error:
+            except OSError as error:
                 level = logging.DEBUG if self._has_warned else logging.WARNING
                 log.log(level, "copy %d can't use a journal, and syncs each batch itself: %s", self._copy.id, error)
-                self._has_warned, self._retry_at_s = True, self._runtime.now_s() + options.watch_interval_s
+                self._has_warned = True
+                self._retry_at_s = self._runtime.now_s() + self._options.watch_interval_s
 
     def sync_before_rotation(self, segment: File) -> None:
         """Sync a `segment` that is about to be closed, since later syncs cover only its successor. Raises OSError."""
@@ -93,104 +107,70 @@ class JournalLink:
         """Retire the journal. Unless a write is in flight, sync `segment` and remove the link. Raises OSError."""
         if (journal := self.journal) is None:
             return
-        with self._owner.quorum.lock:
-            journal.retire()
-            if self._member in journal.writing:
-                return
+        self._log.retire_journal(journal.id)
+        if self._log.is_journal_writing(journal.id):
+            return
+        self._log.raise_sync_error(self._copy.id)
         segment.sync()
-        self._copy.disk.remove(cached_path(self._copy.path, journal.path.name))
-        with self._owner.quorum.lock:
+        self._copy.disk.remove(self._copy.path / journal.path.name)
+        self.journal = None
+        self._log_file = None
+
+    def abandon(self) -> None:
+        """Retire the journal and keep the link, which the next bring-up replays."""
+        if self._group is not None:
+            with self._lock:
+                self._group.copies.remove(self)  # the copy may come back on another disk
+            self._group = None
+        if self.journal is not None:
+            self._log.retire_journal(self.journal.id)
             self.journal = None
-
-    def abandon(self, segment: File | None) -> bool:
-        """Retire the journal and keep the link, which the next bring-up replays. The caller holds the volume's lock.
-
-        Return True if a write in flight uses `segment`. The journal then closes it, and the caller must not.
-        """
-        journal, self.journal = self.journal, None
-        group, self._group = self._group, None
-        if group is not None:
-            group.copies.remove(self._member)  # the copy may come back on another disk
-        if journal is None:
-            return False
-        journal.retire()
-        if segment is None or self._member not in journal.writing:
-            return False
-        journal.close_after_write(segment)
-        return True
-
-    def _sync_if_due(self, journal: SharedJournal, segment: File) -> None:
-        with self._owner.quorum.lock:
-            journal.end_round_if_due(self._runtime.now_s())
-            if journal.is_retired or self._copy.id not in journal.space.unsynced:
-                return
-        segment.sync()
-        is_linked = self._is_linked(journal)
-        with self._owner.quorum.lock:
-            journal.space.record_sync(self._copy.id)
-            if not is_linked:
-                log.info("copy %d has lost its link to the journal, which is replaced", self._copy.id)
-                journal.retire()
-
-    def _is_linked(self, journal: SharedJournal) -> bool:
-        try:
-            return self._copy.disk.identity(cached_path(self._copy.path, journal.path.name)) == journal.inode
-        except FileNotFoundError:
-            return False
+        self._log_file = None
 
     def _join(self) -> None:
         """Link the disk's journal, or create it if the disk has several copies and none of them is creating one."""
         if self._group is None:
             device = self._copy.disk.device(self._copy.path)
-            with self._owner.quorum.lock:
+            with self._lock:
                 self._group = self._groups.setdefault(device, DiskGroup())
-                self._group.copies.append(self._member)
+                self._group.copies.append(self)
         group = self._group
-        with self._owner.quorum.lock:
+        with self._lock:
             if len(group.copies) < 2 or group.is_creating:
                 return
-            journal = None if group.journal is None or group.journal.is_retired else group.journal
+            journal = group.journal if group.journal is not None and self._log.has_journal(group.journal.id) else None
             group.is_creating = journal is None
-        if journal is not None:
+        if journal is None:
             try:
-                self._link(journal)
-            except FileNotFoundError:
-                if not journal.is_retired:
-                    raise
-                return  # its creator has just removed it
-        else:
-            try:
-                journal = group.journal = self._create()
+                group.journal = self._create()
             finally:
                 group.is_creating = False
-        with self._owner.quorum.lock:
-            self.journal, self._has_warned = journal, False
-            journal.members.append(self._member)
-            if journal.path.parent == self._copy.path:
-                for other in group.copies:
-                    other.wake()  # to link the new journal
+            for other in tuple(group.copies):
+                other._wake()
+            return
+        try:
+            link_journal(self._copy, journal.path, journal.inode)
+        except FileNotFoundError:
+            if self._log.has_journal(journal.id):
+                raise
+            return  # its creator has just removed it
+        path = self._copy.path / journal.path.name
+        with closing(self._copy.disk.watch(path, 0)) as link:
+            self._use(journal, link.share(path))
 
-    def _link(self, journal: SharedJournal) -> None:
-        if not self._is_linked(journal):
-            self._copy.disk.link(journal.path, cached_path(self._copy.path, journal.path.name))
-        self._copy.disk.sync_directory(self._copy.path)
-
-    def _create(self) -> SharedJournal:
-        disk, size_bytes = self._copy.disk, self._options.journal_bytes
-        if disk.free_bytes(self._copy.path) < _FREE_SPACE_FACTOR * size_bytes:
-            raise OSError(errno.ENOSPC, "the disk is nearly full")
-        name = JournalName(self._owner.epoch, self._copy.allocator.new_seed())
-        path = self._copy.path / name.file_name()
-        with ExitStack() as undo:
-            file = disk.open(path, "create")
-            undo.callback(disk.remove, path)
-            undo.callback(file.close)
-            write_all(file, bytes(size_bytes), 0)
-            file.sync()
-            file.drop_cache()  # a direct write would have to evict the pages first
-            disk.sync_directory(self._copy.path)
-            if (shared := file.for_shared_write()) is None:
-                raise OSError(errno.EIO, "the copy has a simulated fault")
-            journal = SharedJournal(disk, shared, path, name.seed, self._owner, self._options, self._runtime)
+    def _create(self) -> Journal:
+        file, path, seed = create_journal(self._copy, self._log.epoch, self._options.journal_bytes)
+        with closing(file), ExitStack() as undo:
+            undo.callback(self._copy.disk.remove, path)
+            shared = file.share(path)
+            inode = file.identity()
             undo.pop_all()
+        journal = Journal(self._log.add_journal(shared, seed), path, inode)
+        self._use(journal, shared)
         return journal
+
+    def _use(self, journal: Journal, link: LogFile) -> None:
+        self._log.join_journal(self._copy.id, journal.id, link)
+        self._log_file = link
+        self.journal = journal
+        self._has_warned = False

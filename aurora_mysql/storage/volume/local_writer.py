@@ -1,20 +1,12 @@
-"""The writer of a copy on this machine.
-
-Where possible, batches are written asynchronously, so a commit needs no other Python thread. The copy's
-thread does the rest: new segments, path checks, retries of failed writes, and bring-up.
-
-Copies on the same disk write through its journal (shared_journal.py). A copy that writes alone syncs its own segment.
-"""
+"""The writer of a copy on this machine. It creates the segments to which the native log appends."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
-from functools import partial
-from pathlib import Path
 from typing import NamedTuple
 
-from aurora_mysql.storage.copies.batch import Batch, merge_head
+from aurora_mysql.core._native import CopyProgress, LogFile
+from aurora_mysql.storage.copies.batch import Batch
 from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import (
     BATCH_HEADER_BYTES,
@@ -22,48 +14,38 @@ from aurora_mysql.storage.copies.format import (
     SEGMENT_HEADER_BYTES,
     Fence,
     SegmentHeader,
-    add_header_crc,
 )
-from aurora_mysql.storage.copies.journal_format import encode_target
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.copies.preallocation import NO_LSN, SegmentPreallocator, estimate_next_start
 from aurora_mysql.storage.copies.segment import SegmentName
-from aurora_mysql.storage.io.disk import CachedWrite, File, JournalTarget, Watch, write_durable
+from aurora_mysql.storage.io.disk import File, Watch, write_durable
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.layout import VolumeOptions, cached_path
-from aurora_mysql.storage.volume.copy_writer import Acknowledgement, CopyOwner, CopyWriter
+from aurora_mysql.storage.volume.copy_writer import CopyOwner, CopyWriter
 from aurora_mysql.storage.volume.journal_link import DiskGroup, JournalLink
-from aurora_mysql.storage.volume.shared_journal import SharedJournal
 
 log = logging.getLogger(__name__)
 
-#: An acknowledgement needs a path check no older than the first value. A new check starts alongside a write at the
-#: second age, so it normally finishes before the write does.
+#: An acknowledgement needs a path check that is no older, as in `core/native/src/volume/local.rs`.
 _MAX_CHECK_AGE_S = 0.1
-_RECHECK_AGE_S = 0.08
-#: A lagging copy merges its queued batches up to this size.
-_MERGE_BYTES = 128 << 10
 
 
-class AppendWindow(NamedTuple):
-    """Describes where a copy appends, and the limits within which it needs no path check and no new segment."""
+class OpenSegment(NamedTuple):
+    """Tells the log where a copy appends. `core/native/src/volume/copy.rs` describes the fields."""
 
-    journal: SharedJournal
-    target: JournalTarget
+    file: LogFile
+    fence: LogFile
     start_lsn: int
     seed: int
-    fence: bytes
+    offset: int
     free_bytes: int
     below_lsn: int
-    until_s: float
+    wake_offset: int
+    verified_s: float
 
 
 class LocalCopyWriter(CopyWriter[LocalCopy]):
-    """Writes a local copy.
-
-    Invariant: when a batch is acknowledged, the paths of the fence and the segment referred to the open files at most
-    `_MAX_CHECK_AGE_S` ago.
-    """
+    """Writes a local copy."""
 
     def __init__(
         self,
@@ -77,240 +59,70 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         read_scl: int | None = None,
     ) -> None:
         super().__init__(copy, cluster_id, fence, options, owner, runtime, read_scl)
-        self._link = JournalLink(copy, self, disk_groups, owner, options, runtime)
-        # The volume's lock guards these four.
-        self._failed_lsn = 0  # the start of the last batch whose asynchronous write must be repeated
-        self._in_flight: Batch | None = None  # being written asynchronously
-        self._unverified: Batch | None = None  # written, and waiting for a path check
-        self._check_pending = False  # one path check at a time
+        self._link = JournalLink(copy, self.wake, disk_groups, owner, options, runtime)
         self._file: File | None = None
         self._watch: Watch | None = None
-        self._target: JournalTarget | None = None
-        self._segment_inode = self._fence_inode = 0  # the inodes of the segment and the fence
+        self._log_files: tuple[LogFile, LogFile] | None = None  # the segment and the fence
+        self._segment_inode = 0
         self._verified_s = 0.0
         self._path = copy.path
-        self.offset = self._size = self._seed = self._start_lsn = 0
+        self._size = self._seed = self._start_lsn = 0
         self._preallocator = SegmentPreallocator(copy, fence, runtime)
         self._preallocate_at = 0  # the offset at which the next segment is requested
 
     @property
-    def unused_bytes(self) -> int:
-        return max(0, self._size - self.offset)
+    def _offset(self) -> int:
+        return self._size - self.unused_bytes
 
-    def _is_full(self, batch: Batch) -> bool:
-        options = self._options
-        too_many = len(self.queue) >= options.copy_queue_batches + self.batches_missed
-        return too_many or self.queued_bytes + batch.memory_bytes > options.copy_queue_bytes
+    def _prepare_grant(self) -> bool:
+        return True
 
-    def _try_reset(self) -> bool:
-        with self._volume_lock:
-            self._unverified, self._thread_writes, self._check_pending = None, False, False
-            return self._in_flight is None
+    def _grant(self) -> None:
+        self._set_segment(self._offset)
+        self._log.grant(self.id)
 
-    def start_writing(self) -> None:
-        """Start writing, through the journal if there is one. The caller holds the volume's lock."""
-        if not self.live or self._in_flight is not None or self._unverified is not None or self._thread_writes:
-            return  # the write in progress continues with the queue when it completes
-        if self.history is not self._owner.history:
-            self._write_on_thread()
-        elif self.queue:
-            journal = self._link.journal
-            if journal is not None and not journal.is_retired:
-                journal.start_writing()
-            elif self.next_batch() is not None:
-                self.write_alone()
-
-    def next_batch(self) -> Batch | None:
-        """Return the batch to write now, or None if there is none or the copy is busy. The caller holds the lock.
-
-        A journal completes batches at least as fast as any copy, so a copy that lags can catch up only by merging them.
-        A batch that is repeated must stay the same, because a journal may have an entry for its offset.
-        """
-        queue = self.queue
-        is_busy = self._in_flight is not None or self._unverified is not None or self._thread_writes
-        if is_busy or not queue or not self.live or self.history is not self._owner.history:
-            return None
-        if len(queue) > 1 and queue[0].first_lsn != self._failed_lsn and self._link.has_volume_journal():
-            merge_head(queue, min(_MERGE_BYTES, self.unused_bytes - BATCH_HEADER_BYTES), self._preallocator.start_lsn)
-        return queue[0]
-
-    def write_alone(self) -> None:
-        """Write and sync the result of `next_batch`, asynchronously if possible, else on the copy's thread."""
-        batch, file = self.queue[0], self._file
-        self.writing_since_s = now_s = self._now_s()
-        if file is not None and self._can_append(batch):
-            self._in_flight = batch
-            if file.try_write_async(batch.encode(self._seed), self.offset, self._on_written):
-                if now_s - self._verified_s > _RECHECK_AGE_S:
-                    self._request_path_check(now_s)  # runs concurrently with the write
-                return
-            self._in_flight = None
-        self._write_on_thread()
-
-    def has_simulated_fault(self) -> bool:
-        return self._file is not None and self._file.for_shared_write() is None
-
-    def begin_journaled(self, batch: Batch, now_s: float) -> tuple[bytes, CachedWrite] | None:
-        """Hand the result of `next_batch` to the journal, which must call `finish_write`.
-
-        Return the entry's target and the write to the segment, or None if the copy must write the batch alone.
-        """
-        if self._target is None or not self._can_append(batch):
-            return None
-        self._in_flight, self.writing_since_s = batch, now_s
-        if now_s - self._verified_s > _RECHECK_AGE_S:
-            self._request_path_check(now_s)
-        data = add_header_crc(batch.header_fields, self._seed) + batch.body
-        return encode_target(self.id, self._start_lsn, self._seed, self.offset), (self._target, data, self.offset)
-
-    def get_window(self, copies: int) -> AppendWindow | None:
-        """Return the window of an idle copy whose journal has `copies` members. The caller holds the lock."""
-        journal, target, below_lsn = self._link.journal, self._target, self._preallocator.start_lsn
-        if journal is None or target is None or len(journal.members) != copies or not journal.is_asynchronous:
-            return None
-        is_busy = self.queue or self._in_flight is not None or self._thread_writes or self._check_pending
-        is_choosing_boundary = self._preallocate_at == below_lsn == NO_LSN
-        if is_busy or is_choosing_boundary or not self.live or self.history is not self._owner.history:
-            return None
-        limits = min(self._size, self._preallocate_at) - self.offset, below_lsn, self._verified_s + _RECHECK_AGE_S
-        return AppendWindow(journal, target, self._start_lsn, self._seed, self._fence.encoded, *limits)
-
-    def adopt_write(self, batch: Batch, began_s: float) -> None:
-        """Take over a batch that a lockstep has handed to the journal, which must call `finish_write`."""
-        assert self.live and not self.queue and self._in_flight is None
-        self.try_enqueue(batch)
-        self._in_flight, self.writing_since_s = batch, began_s
-
-    def _can_append(self, batch: Batch) -> bool:
-        """Return whether `batch` can be written without encrypting it or switching segments first."""
-        return (
-            batch.is_encoded
-            and self.offset + batch.body_bytes + BATCH_HEADER_BYTES <= self._size
-            and batch.last_lsn < self._preallocator.start_lsn
-        )
-
-    def _write_on_thread(self) -> None:
-        self._thread_writes = True
-        self.wake()
-
-    def finish_write(self, durable: bool, fence: bytes | None, now_s: float) -> Acknowledgement | None:
-        """End the write in flight, and return its acknowledgement if it is verified. The caller holds the lock.
-
-        `fence` is what the fence file held after the sync, if the write has read it.
-        """
-        batch, self._in_flight = self._in_flight, None
-        if batch is None or not self.live or not self.queue or self.queue[0] is not batch:
-            self.wake()  # the copy was withdrawn meanwhile
-            return None
-        if not durable or self._watch is None or not (fence == self._fence.encoded or self.sees_own_fence()):
-            self._failed_lsn = batch.first_lsn
-            self._write_on_thread()  # the thread retries the batch and gets the actual error
-            return None
-        self.offset += batch.body_bytes + BATCH_HEADER_BYTES
-        if self.offset >= self._preallocate_at:
-            self.wake()
-        if now_s - self._verified_s > _MAX_CHECK_AGE_S:
-            self._unverified = batch
-            self._request_path_check(now_s)
-            return None
-        return self.id, batch.last_lsn, self._complete_batch(batch, now_s)
-
-    def _on_written(self, durable: bool) -> bool:
-        """Handle the completion of the copy's own asynchronous write. Return whether it made a commit durable."""
-        now_s = self._now_s()
-        with self._volume_lock:
-            acknowledgement = self.finish_write(durable, None, now_s)
-        if acknowledgement is None:
-            return False
-        advanced = self._owner.commits.on_acknowledged([acknowledgement], now_s)
-        # A thread that queues a batch or changes the history after this check starts the write itself.
-        if self.queue or self.history is not self._owner.history:
-            with self._volume_lock:
-                self.start_writing()
-        return advanced
-
-    def _write_queued(self) -> None:
-        batch = self.queue[0]
-        self._write(batch)
-        now_s = self._now_s()
-        with self._volume_lock:
-            took_s = self._complete_batch(batch, now_s)
-        self._owner.commits.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
-
-    def _request_path_check(self, now_s: float) -> None:
-        """Start a check that the paths still refer to the open files. The caller holds the volume's lock.
-
-        A native thread is preferred, because each system call of the copy's thread takes the GIL from the event loop.
-        """
-        if self._check_pending:
-            return
-        self._check_pending = True
-        paths = (cached_path(self.copy.path, "fence"), self._path)
-        if not self.copy.disk.try_stat_async(paths, partial(self._on_stat, now_s, self._path)):
-            self.wake()
-
-    def _on_stat(self, began_s: float, path: Path, inodes: Sequence[int | None]) -> None:
-        """Compare the inodes of the fence and of the segment at `path` with those of the open files."""
-        with self._volume_lock:
-            same = (
-                path is self._path
-                and self._file is not None
-                and list(inodes) == [self._fence_inode, self._segment_inode]
-            )
-        if same:
-            self._on_paths_verified(began_s)
-        else:
-            self.wake()  # the thread repeats the check and handles the error
-
-    def _check_idle(self) -> None:
-        """Check the paths, and request the next segment if it is due."""
-        began_s = self._now_s()
+    def _take_back(self, progress: CopyProgress) -> None:
+        self._log.raise_sync_error(self.id)
         self._verify_paths()
-        if self.offset >= self._preallocate_at:
-            self._request_next_segment(self.scl)
-        self._on_paths_verified(began_s)
+
+    def _set_segment(self, offset: int) -> None:
+        assert self._log_files is not None
+        segment = OpenSegment(
+            *self._log_files,
+            start_lsn=self._start_lsn,
+            seed=self._seed,
+            offset=offset,
+            free_bytes=self._size - offset,
+            below_lsn=self._preallocator.start_lsn,
+            wake_offset=self._preallocate_at,
+            verified_s=self._verified_s,
+        )
+        self._log.set_segment(self.id, segment)
+
+    def _needs_polling(self) -> bool:
+        """Return False while the log checks the paths, unless the copy is still trying to get a journal."""
+        return not self._is_granted or self._link.is_pending
 
     def _maintain(self) -> None:
         if self._file is not None:
+            if self._offset >= self._preallocate_at:
+                self._request_next_segment()
             self._link.maintain(self._file)
 
-    def _on_paths_verified(self, began_s: float) -> None:
-        """Record a successful path check that started at `began_s`, and acknowledge a batch that waits for it."""
-        with self._volume_lock:
-            self._verified_s, self._check_pending = began_s, False
-            batch, self._unverified = self._unverified, None
-            if batch is None or not self.live or not self.queue or self.queue[0] is not batch:
-                return
-            now_s = self._now_s()
-            took_s = self._complete_batch(batch, now_s)
-        self._owner.commits.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
-        with self._volume_lock:
-            self.start_writing()
-
     def _write(self, batch: Batch) -> None:
-        size = batch.body_bytes + 64
+        size = BATCH_HEADER_BYTES + len(batch.body)
         file = self._file
-        if file is None or self.offset + size > self._size or batch.last_lsn >= self._preallocator.start_lsn:
+        if file is None or size > self.unused_bytes or batch.last_lsn >= self._preallocator.start_lsn:
             file = self._rotate(batch.first_lsn, size)
-        header, body = batch.encode(self._seed)
-        write_durable(file, header, body, self.offset)
+        offset = self._offset
+        write_durable(file, *batch.encode(self._seed), offset)
         self._verify()
-        self.offset += len(header) + len(body)
-        if self.offset >= self._preallocate_at and self.live:
-            self._request_next_segment(batch.last_lsn)
+        self._set_segment(offset + size)
 
     def _verify(self) -> None:
-        """Verify after a sync that the fence is still this writer's.
-
-        The fence is read through a descriptor opened with the segment, which costs one short call. The paths are
-        checked only if the last check is too old: always after a pause, but not for each of thousands of batches per
-        second. A copy moved away within that window is like one lost just after it acknowledged, which the quorum
-        tolerates.
-        """
-        now_s = self._now_s()
-        if not self.sees_own_fence() or now_s - self._verified_s > _MAX_CHECK_AGE_S:
+        """Read the fence through its open descriptor, and check the paths unless that was done a moment ago."""
+        if not self.sees_own_fence() or self._now_s() - self._verified_s > _MAX_CHECK_AGE_S:
             self._verify_paths()
-            self._verified_s = now_s
 
     def sees_own_fence(self) -> bool:
         """Return whether the fence file that was opened with the segment holds this writer's fence."""
@@ -321,9 +133,11 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             return False
 
     def _verify_paths(self) -> None:
+        began_s = self._now_s()
         self.verify_fence()
         if self._file is not None and self.copy.disk.identity(self._path) != self._segment_inode:
             raise MissingCopyError(f"copy {self.id} was replaced while it was written")
+        self._verified_s = began_s
 
     def _ensure_segment(self, start_lsn: int) -> None:
         if self._file is None:
@@ -335,10 +149,10 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             self._link.sync_before_rotation(self._file)
             self._verify_paths()  # the last check of this segment
         segment = self._preallocator.take(start_lsn, SEGMENT_HEADER_BYTES + min_bytes)
-        if segment is None and self._file is not None and self.offset + min_bytes <= self._size:
-            self._preallocate_at = self.offset  # the preallocated segment was not usable, so request another
+        if segment is None and self._file is not None and min_bytes <= self.unused_bytes:
+            self._preallocate_at = self._offset  # the preallocated segment was not usable, so request another
             return self._file
-        self._close_segment(keep_journal=True)
+        self._close_files()
         if segment is not None and segment.file is not None:
             self._file, self._seed, self._size = segment.file, segment.header.seed, segment.size
         else:
@@ -348,19 +162,23 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             )
         self._segment_inode = self._file.identity()
         self._path = cached_path(self.copy.path, SegmentName(start_lsn, self._fence.epoch).file_name())
-        self._watch = self.copy.disk.watch(cached_path(self.copy.path, "fence"), FENCE_BYTES)
-        self._fence_inode = self._watch.identity()
-        self.offset, self._start_lsn, self._preallocate_at = SEGMENT_HEADER_BYTES, start_lsn, self._size // 2
-        self._target = self.copy.disk.open_journal_target(self._file, self._watch)
+        fence_path = cached_path(self.copy.path, "fence")
+        self._watch = self.copy.disk.watch(fence_path, FENCE_BYTES)
+        self._start_lsn = start_lsn
+        self._preallocate_at = self._size // 2
+        previous_files = self._log_files
+        self._log_files = self._file.share(self._path), self._watch.share(fence_path)
+        self._set_segment(SEGMENT_HEADER_BYTES)
+        del previous_files  # only now, or the log would close them under its lock
         return self._file
 
-    def _request_next_segment(self, last_lsn: int) -> None:
+    def _request_next_segment(self) -> None:
         """Request the next segment while this one still has free space."""
         self._preallocate_at = NO_LSN
-        target_lsn = estimate_next_start(
-            self._start_lsn, last_lsn, self.offset - SEGMENT_HEADER_BYTES, self._size - self.offset
-        )
-        start_lsn = self._owner.commits.reserve_boundary(target_lsn)
+        progress = self._log.get_progress(self.id)
+        used_bytes = self._size - progress.free_bytes - SEGMENT_HEADER_BYTES
+        target_lsn = estimate_next_start(self._start_lsn, progress.scl, used_bytes, progress.free_bytes)
+        start_lsn = self._log.reserve_boundary(self.id, target_lsn)
         header = SegmentHeader(
             self._fence.epoch, start_lsn, self._start_lsn, self.copy.allocator.new_seed(), ahead=True
         )
@@ -375,14 +193,15 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             log.warning("copy %d keeps its journal for the next writer: %s", self.id, error)
         self._close_segment()
 
-    def _close_segment(self, *, keep_journal: bool = False) -> None:
+    def _close_segment(self) -> None:
+        self._link.abandon()
+        self._close_files()
+        self._log_files = None
+
+    def _close_files(self) -> None:
         self._preallocator.drop()
-        with self._volume_lock:
-            file, self._file = self._file, None
-            watch, self._watch = self._watch, None
-            self._target = None
-            if not keep_journal and self._link.abandon(file):
-                file = None
+        file, self._file = self._file, None
+        watch, self._watch = self._watch, None
         if file is not None:
             file.close()
         if watch is not None:

@@ -10,8 +10,7 @@ from typing import Protocol
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyState, Record
-from aurora_mysql.storage.quorum.membership import Membership
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM
+from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 from aurora_mysql.storage.remote.locator import Copy
 
 log = logging.getLogger(__name__)

@@ -15,9 +15,8 @@ from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.io.disk import LOCAL_DISK, Disk
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record, default_layout
-from aurora_mysql.storage.quorum.membership import Membership
+from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 from aurora_mysql.storage.quorum.recovery import CopyExtent, CopyReport, authoritative_history, decide
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM
 from aurora_mysql.storage.remote.locator import Copy, Locator, get_locator
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles, LocationHints
 

@@ -14,9 +14,8 @@ from aurora_mysql.storage.io.disk import Disk
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout
-from aurora_mysql.storage.quorum.membership import Membership
+from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 from aurora_mysql.storage.quorum.recovery import CopyExtent, CopyReport, RecoveryDecision, authoritative_history, decide
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM
 from aurora_mysql.storage.remote.locator import Copy, Locator
 
 log = logging.getLogger(__name__)

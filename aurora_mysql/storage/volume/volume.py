@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, RedoCipher, RedoEncryptor
+from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, RedoCipher
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError
 from aurora_mysql.storage.copies.local_copy import LocalCopy, create_volume
 from aurora_mysql.storage.io.disk import LOCAL_DISK, Disk
-from aurora_mysql.storage.io.runtime import THREADS, Runtime
+from aurora_mysql.storage.io.runtime import THREADS, Runtime, Worker
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import (
     CopyLayout,
@@ -25,10 +25,9 @@ from aurora_mysql.storage.quorum.layout import (
 )
 from aurora_mysql.storage.quorum.membership import Membership
 from aurora_mysql.storage.quorum.tail_copies import tail_copies
-from aurora_mysql.storage.quorum.volume_size import VolumeSize, redo_bytes_above
+from aurora_mysql.storage.quorum.volume_size import SizeMeter, VolumeSize, redo_bytes_above
 from aurora_mysql.storage.remote.locator import Copy, Locator, get_locator
 from aurora_mysql.storage.volume.copy_writer import MemberWriter
-from aurora_mysql.storage.volume.group_commit import GroupCommit
 from aurora_mysql.storage.volume.journal_link import DiskGroup
 from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles, LocationHints
@@ -56,26 +55,31 @@ class Volume:
         root: Path,
         cluster_id: str,
         recovered: TakeoverResult,
-        on_vdl: OnVdl,
+        on_vdl: OnVdl | None,
         on_state: OnState,
         options: VolumeOptions,
         location_hints: LocationHints,
         runtime: Runtime = THREADS,
         cipher: RedoCipher = PLAIN_REDO,
-        encryptor: RedoEncryptor | None = None,
     ) -> None:
-        self.quorum = WriteQuorum(recovered, on_vdl, on_state, options, runtime)
-        self.commits = GroupCommit(self.quorum, recovered.decision.vdl, options, runtime, encryptor)
-        self.epoch, self._lock, self._meter = self.quorum.epoch, self.quorum.lock, self.commits.meter
+        self.epoch = recovered.fence.epoch
+        key = cipher.create_writer_key(recovered.disk.entropy)
+        #: The native log, to which the core appends directly.
+        self.log = recovered.disk.create_log(self.epoch, recovered.decision.vdl, recovered.fence.encoded, options, key)
+        self.quorum = WriteQuorum(recovered, self.log, on_state, options, runtime)
+        self._lock = self.quorum.lock
+        self._on_vdl = on_vdl
+        self._notice_worker: Worker | None = None
+        self._meter = SizeMeter(options.limits)
+        self._metered_bytes = 0
         self._options, self._runtime = options, runtime
         self._root, self._cluster_id, self._cipher = root, cluster_id, cipher
         self.history: EpochHistory = recovered.decision.history
-        self.fence, self._disk, self._locator = recovered.fence, recovered.disk, recovered.locator
+        self.fence, self.disk, self._locator = recovered.fence, recovered.disk, recovered.locator
         self._location_hints = location_hints
         self._recovered_lsn = recovered.decision.vdl
-        #: Set by the disk space monitor. While it is False, only commits that free space are allowed.
         self.has_free_space = True
-        #: Set by that monitor too: the size of a commit that the binary log could still store, or None if unknown.
+        #: Set by the disk space monitor: the size of a commit that the binary log could still store, if known.
         self.spare_bytes: int | None = None
         self._usage_probe = BackgroundProbe[int, tuple[int, int | None]]("copy-size", _USAGE_TTL_S)
         self._device_probe = BackgroundProbe[int, object]("copy-device", _USAGE_TTL_S)
@@ -93,7 +97,7 @@ class Volume:
             return LocalCopyWriter(
                 copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl
             )
-        self.commits.keep_recent_batches()
+        self.log.keep_recent_batches()
         return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
 
     @classmethod
@@ -103,7 +107,7 @@ class Volume:
         layout: list[CopyLayout],
         cluster_id: str,
         *,
-        on_vdl: OnVdl,
+        on_vdl: OnVdl | None = None,
         on_state: OnState,
         min_epoch: int = 0,
         options: VolumeOptions | None = None,
@@ -117,6 +121,7 @@ class Volume:
 
         Args:
             layout: the volume's six initial copies.
+            on_vdl: receives new VDLs on a Python thread. The engine listens to the native log instead.
             cipher: encrypts appended records. The copies treat the stored bytes as opaque.
             location_hints: lead to the copies that replaced the initial ones (default: a file in each zone).
 
@@ -129,16 +134,25 @@ class Volume:
             root, Membership.initial(layout, root), cluster_id, disk, runtime, locator or get_locator(root)
         )
         recovered = takeover.run(location_hints.load(), min_epoch)
-        encryptor, volume_options = cipher.new_encryptor(disk.entropy), options or VolumeOptions()
-        volume = cls(
-            root, cluster_id, recovered, on_vdl, on_state, volume_options, location_hints, runtime, cipher, encryptor
-        )
+        options = options or VolumeOptions()
+        volume = cls(root, cluster_id, recovered, on_vdl, on_state, options, location_hints, runtime, cipher)
         try:
+            volume._listen()
             volume._start()
-        except StorageError:
+        except (StorageError, OSError):
             volume.close()
             raise
         return volume
+
+    def _listen(self) -> None:
+        self.disk.watch_faults(self._revoke_faulty_copies)
+        if self._on_vdl is not None:
+            self.log.report_vdl()
+        self._notice_worker = self._runtime.spawn(partial(self.quorum.serve_log, self._on_vdl), "volume-notices")
+
+    def _revoke_faulty_copies(self) -> None:
+        for writer in self.quorum.writers.values():
+            writer.revoke_if_faulty()
 
     def _start(self) -> None:
         """Bring the copies up, and return once a write quorum has everything up to the recovered VDL.
@@ -155,7 +169,7 @@ class Volume:
         while not self.quorum.fenced:
             with self._lock:
                 live = [writer.id for writer in self.quorum.writers.values() if writer.live]
-                if self.quorum.change.current.can_write(live) and self.quorum.tracker.vdl >= self._recovered_lsn:
+                if self.quorum.change.current.can_write(live) and self.log.vdl >= self._recovered_lsn:
                     break
             if not self.quorum.changed.wait(max(0.0, deadline_s - self._runtime.now_s())):
                 raise QuorumLostError(f"only {len(live)} of 6 copies of the volume can be written, 4 are needed")
@@ -177,7 +191,7 @@ class Volume:
     @property
     def vdl(self) -> int:
         """The highest LSN that is durable and ends a commit."""
-        return self.quorum.tracker.vdl
+        return self.log.vdl
 
     def append(self, parts: Sequence[bytes]) -> int:
         """Queue one commit without waiting for I/O, and return its last LSN. `on_vdl` reports when it is durable.
@@ -186,11 +200,11 @@ class Volume:
             FencedError: a newer writer exists. QuorumLostError: the bounded queue is full; nothing was queued.
             StorageError: the volume is full or closed; nothing was queued.
         """
-        return self.commits.append_group([parts])[0]
+        return self.log.append_group([parts])[0]
 
     def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]:
-        """Queue commits for one batch. See `GroupCommit.append_group`."""
-        return self.commits.append_group(commits)
+        """Queue commits for one batch. If the queue fills up, the list of last LSNs is shorter than `commits`."""
+        return self.log.append_group(commits)
 
     def has_quorum_advanced(self) -> bool:
         """Return whether a write quorum has made progress since this method last returned True."""
@@ -198,11 +212,11 @@ class Volume:
 
     @property
     def batches(self) -> int:
-        return self.commits.batches
+        return self.log.batches
 
     @property
     def appended_bytes(self) -> int:
-        return self.commits.appended_bytes
+        return self.log.appended_bytes
 
     def on_fenced(self, reason: str) -> None:
         self.quorum.on_fenced(reason)
@@ -213,7 +227,7 @@ class Volume:
     @property
     def target_lsn(self) -> int:
         """The LSN that a copy must reach to join: the higher of the VDL and the recovered LSN."""
-        return max(self.quorum.tracker.vdl, self._recovered_lsn)
+        return max(self.log.vdl, self._recovered_lsn)
 
     def read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
         """Yield the durable records from_lsn..to_lsn, up to the VDL, from any copy that has them."""
@@ -254,18 +268,40 @@ class Volume:
             self._scrubber.status(),
             members.number,
             "" if members.other is None else members.describe(),
-            self._meter.snapshot(),
+            self.usage,
         )
 
     @property
     def usage(self) -> VolumeSize:
         """The database's current size and its limit."""
-        return self._meter.snapshot()
+        return self._update_meter().snapshot()
+
+    def _update_meter(self) -> SizeMeter:
+        """Add what the log has received since the last call."""
+        with self._lock:
+            appended_bytes = self.log.appended_bytes
+            self._meter.used_bytes += appended_bytes - self._metered_bytes
+            self._metered_bytes = appended_bytes
+        return self._meter
+
+    @property
+    def has_free_space(self) -> bool:
+        """False while the disk space monitor allows only commits that free space."""
+        return self._has_free_space
+
+    @has_free_space.setter
+    def has_free_space(self, value: bool) -> None:
+        self._has_free_space = value
+        self._update_room()
+
+    def _update_room(self) -> None:
+        with self._lock:
+            self.log.set_room(self.usage.left_bytes if self._has_free_space else 0)
 
     @property
     def may_grow(self) -> bool:
         """True while commits may write rows: the volume is below its size limit and the disks have space."""
-        return self._meter.may_grow and self.has_free_space
+        return self.log.may_grow
 
     def has_room(self, size_bytes: int) -> bool:
         """Return False if a commit would fill the disks before it is complete, and so block all others. This blocks."""
@@ -289,7 +325,7 @@ class Volume:
 
     @property
     def wants_checkpoint(self) -> bool:
-        return self._meter.wants_checkpoint
+        return self._update_meter().wants_checkpoint
 
     def measure(self, data_bytes: int, checkpoint_lsn: int) -> None:
         """Set the used size to `data_bytes` plus the size of the redo above `checkpoint_lsn`."""
@@ -303,8 +339,9 @@ class Volume:
                 begun = [(start_lsn, size) for start_lsn, size in sizes if start_lsn <= writer.scl]
                 redo_bytes = max(0, redo_bytes_above(begun, checkpoint_lsn) - writer.unused_bytes)
                 with self._lock:
-                    before, could_grow = self._meter.snapshot().groups, self._meter.may_grow
+                    before, could_grow = self.usage.groups, self._meter.may_grow
                     self._meter.record_measurement(data_bytes, redo_bytes)
+                    self._update_room()
                     usage, may_grow = self._meter.snapshot(), self._meter.may_grow
                 if usage.groups != before:
                     log.info("the volume has %d protection groups, %d bytes used", usage.groups, usage.used_bytes)
@@ -322,15 +359,14 @@ class Volume:
             self._truncator.collect(below_lsn, tail_below_lsn)
 
     def close(self) -> None:
-        """Wait for batches in flight while there is a write quorum, then stop the threads. This is idempotent."""
-        deadline = self._runtime.now_s() + 5.0
-        while (
-            self.commits.has_batch_in_flight
-            and self.quorum.writable
-            and not self.quorum.fenced
-            and self._runtime.now_s() < deadline
-        ):
+        """Wait for writes in flight while there is a write quorum, then stop the threads. This is idempotent."""
+        deadline_s = self._runtime.now_s() + 5.0
+        while self.quorum.writable and not (self.quorum.fenced or self.quorum.closed):
+            has_history = self.quorum.can_write([w.id for w in self.writers() if w.history is self.history])
+            if (has_history and not self.log.has_batch_in_flight) or self._runtime.now_s() >= deadline_s:
+                break
             self._runtime.sleep(0.002)
+        self.log.close()
         with self._lock:
             self.quorum.closed = True
         self._scrubber.stop()
@@ -338,6 +374,8 @@ class Volume:
             writer.retire()
         for writer in self.quorum.writers.values():
             writer.stop()
+        if self._notice_worker is not None:
+            self._notice_worker.join(self._options.watch_interval_s)
 
     # -- membership ---------------------------------------------------------------------------------------------
 
@@ -360,7 +398,7 @@ class Volume:
         assert candidate is not None
         directory = self._root / path
         try:
-            self._locator.copy(candidate.resolve(self._root), self._cluster_id, self._disk).prepare()
+            self._locator.copy(candidate.resolve(self._root), self._cluster_id, self.disk).prepare()
         except OSError as error:
             raise StorageError(f"{directory} can't be used: {error.strerror or error}") from None
         self._save_location_hints(self._plan_replacement(path, leaving, az, machine))
@@ -412,13 +450,15 @@ class Volume:
 
     def _propose(self, membership: Membership) -> None:
         """Propose a membership version and send it to the copies. The caller holds the lock."""
-        self.quorum.end_lockstep()
         self.quorum.change.propose(membership)
-        self.quorum.tracker.regroup(self.quorum.change.write_sets)
+        self._change_history(membership)
+        self.quorum.regroup()
+
+    def _change_history(self, membership: Membership) -> None:
+        """Have each copy store `membership` before it starts another batch. The caller holds the lock."""
         self.history = self.history.with_membership(membership)
-        for writer in self.quorum.writers.values():
-            writer.start_writing()
-            writer.wake()
+        for copy in self.quorum.writers:
+            self.log.revoke(copy)
 
     def on_history_stored(self, writer: MemberWriter) -> None:
         """Handle a live copy having durably stored `writer.history`, with the fence verified after the sync."""
@@ -431,34 +471,30 @@ class Volume:
             elif candidate is None or candidate.id != writer.id:
                 return
             self._apply_membership()
-            vdl = self.commits.release()
-        self.quorum.announce(vdl)
+        self.log.announce()
         self.quorum.report_state()
 
     def _apply_membership(self) -> None:
         """Start and retire writers after a membership has reached a write quorum. The caller holds the lock."""
-        self.quorum.end_lockstep()
         change = self.quorum.change
         if change.current.phase == "settling":
             change.finish_settling()
-            self.history = self.history.with_membership(change.current)
+            self._change_history(change.current)
         members = {location.id: location for location in change.current.layouts(self._root)}
         for writer in self.quorum.writers.values():
             if writer.id not in members:
-                writer.live = False
                 writer.retire()
+                self.quorum.withdraw(writer)
             elif not writer.started:
                 writer.start()
         writers = {copy: writer for copy, writer in self.quorum.writers.items() if copy in members}
         for copy, location in members.items():
             if copy not in writers:
-                writers[copy] = self._create_writer(self._locator.copy(location, self._cluster_id, self._disk))
+                writers[copy] = self._create_writer(self._locator.copy(location, self._cluster_id, self.disk))
                 writers[copy].start()
         self.quorum.health.forget(self.quorum.writers.keys() - members.keys())
         self.quorum.writers = {copy: writers[copy] for copy in members}
-        for writer in self.quorum.writers.values():
-            writer.start_writing()  # the history has changed
-        self.quorum.tracker.regroup(change.write_sets)
+        self.quorum.regroup()
         candidate = change.current.other
         if candidate is not None and change.proposed is None and self.quorum.writers[candidate.id].live:
             self._propose(change.current.decide_replacement(on_candidate=True))
@@ -471,16 +507,14 @@ class Volume:
     def join(self, writer: MemberWriter, scl: int) -> bool:
         """Make a filled copy live from scl+1 on. Return False if it must catch up further first."""
         with self._lock:
-            missed = self.commits.list_recent(scl)
-            if (scl < self.target_lsn and not missed) or writer.history is not self.history:
-                self.commits.keep_recent_batches()  # for the commits that arrive during the next refill
+            if self.quorum.fenced:
+                raise FencedError(self.quorum.fenced)
+            if writer.history is not self.history or not self.log.join(writer.id, scl):
                 return False
-            self.commits.queue_backlog(writer, scl, missed)
             writer.live = True
-            self.quorum.tracker.acknowledge(writer.id, scl)
             self.quorum.health.record_rejoin(writer.id, self._runtime.now_s())
             writer.state = "ok"
-            writer.start_writing()
+        self.log.announce()
         self.quorum.changed.notify()
         self.on_history_stored(writer)
         self.quorum.report_state()

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection
-from functools import partial
+from collections.abc import Collection
 
+from aurora_mysql.core._native import VolumeLog
 from aurora_mysql.errors import FencedError, StorageError
-from aurora_mysql.storage.copies.batch import Batch
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.copy_health import CopyHealth
 from aurora_mysql.storage.quorum.layout import (
@@ -16,33 +15,37 @@ from aurora_mysql.storage.quorum.layout import (
     VolumeOptions,
     VolumeState,
 )
-from aurora_mysql.storage.quorum.membership import MembershipChange
+from aurora_mysql.storage.quorum.membership import READ_QUORUM, WRITE_QUORUM, MembershipChange
 from aurora_mysql.storage.quorum.progress import CopyPosition, QuorumProgress
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM, QuorumTracker
 from aurora_mysql.storage.volume.copy_writer import MemberWriter
-from aurora_mysql.storage.volume.lockstep import Lockstep
 from aurora_mysql.storage.volume.takeover import TakeoverResult
 
 log = logging.getLogger(__name__)
 
 
 class WriteQuorum:
-    """Sends batches to the live copies, withdraws those that fail or are slow, and reports the VDL and the state."""
+    """Decides which copies the native log writes, withdraws those that fail or are slow, and reports the state."""
 
     def __init__(
-        self, recovered: TakeoverResult, on_vdl: OnVdl, on_state: OnState, options: VolumeOptions, runtime: Runtime
+        self,
+        recovered: TakeoverResult,
+        volume_log: VolumeLog,
+        on_state: OnState,
+        options: VolumeOptions,
+        runtime: Runtime,
     ) -> None:
         self.epoch = recovered.fence.epoch
-        self._on_vdl, self._on_state, self._runtime = on_vdl, on_state, runtime
-        #: The volume's lock. It also guards `GroupCommit` and the copies' queues.
+        self._log = volume_log
+        self._on_state = on_state
+        self._runtime = runtime
+        self._watch_interval_s = options.watch_interval_s
+        #: The volume's lock. It guards the membership and the copies' states. The log keeps writing while it is held.
         self.lock = runtime.lock()
-        self._announce_lock = runtime.lock()
-        self._announced = recovered.decision.vdl
+        self._report_lock = runtime.lock()
         #: Notified when a copy joins, and when the volume is fenced.
         self.changed = runtime.wakeup_event()
         self.change = MembershipChange(recovered.membership)
-        self.tracker = QuorumTracker(self.change.write_sets, 0)
-        self.tracker.expect(recovered.decision.vdl)
+        self.regroup()
         self._progress = QuorumProgress()
         self.health = CopyHealth(options.slow)
         #: Why a newer writer is known to exist, or "".
@@ -51,7 +54,6 @@ class WriteQuorum:
         #: The state that was last reported.
         self.writable: bool | None = None
         self._full = False
-        self.lockstep: Lockstep | None = None
         #: Copy-on-write, so that any thread may iterate over it.
         self.writers: dict[int, MemberWriter] = {}
 
@@ -59,42 +61,48 @@ class WriteQuorum:
         """Return whether a write quorum has made progress since this method last returned True. Never waits for I/O."""
         with self.lock:
             live = {w.id: CopyPosition(w.scl, w.delivered_bytes()) for w in self.writers.values() if w.live}
-            return self._progress.has_advanced(live, complete_lsn=self.tracker.complete_lsn, can_write=self.can_write)
+            return self._progress.has_advanced(live, complete_lsn=self._log.complete_lsn, can_write=self.can_write)
 
-    def send(self, batch: Batch, on_lockstep_written: Callable[[Lockstep, str | None, bytes | None], None]) -> None:
-        """Start writing a batch to the live copies, in lockstep if they allow it. The caller holds the lock."""
-        lockstep = self.lockstep = self.lockstep or Lockstep.try_begin(self.writers.values())
-        if lockstep is None or not lockstep.try_write(
-            batch, self._runtime.now_s(), partial(on_lockstep_written, lockstep)
-        ):
-            self.end_lockstep()
-            self._send_to_each_copy(batch)
+    def regroup(self) -> None:
+        """Tell the log which sets of copies need a write quorum. The caller holds the lock."""
+        self._log.regroup(self.change.write_sets, WRITE_QUORUM)
 
-    def end_lockstep(self) -> None:
-        """Let each copy keep track of its own writes again. The caller holds the lock."""
-        if self.lockstep is not None:
-            self.lockstep.end()
-            self.lockstep = None
+    def serve_log(self, on_vdl: OnVdl | None) -> None:
+        """Handle the log's notices until the volume is closed. This thread never waits for a disk."""
+        check_at_s = 0.0
+        is_closed = False
+        while not is_closed:
+            is_closed = self.closed
+            now_s = self._runtime.now_s()
+            if now_s >= check_at_s and not is_closed:
+                self._log.check_paths()
+                check_at_s = now_s + self._watch_interval_s
+            notices = self._log.take_notices(0.0 if is_closed else check_at_s - now_s)
+            if on_vdl is not None and notices.vdl is not None:
+                on_vdl(notices.vdl)
+            for copy in notices.copies:
+                if (writer := self.writers.get(copy)) is not None:
+                    self._exclude_if_overflowed(writer)
+                    writer.wake()
+            for warning in notices.warnings:
+                log.warning("%s", warning)
+            if notices.has_latencies:
+                self._exclude_slow()
 
-    def _send_to_each_copy(self, batch: Batch) -> None:
-        for writer in self.writers.values():
-            if writer.live and not writer.try_enqueue(batch):
-                log.warning("copy %d is too slow; it will be refilled from its peers", writer.id)
-                self.health.record_overflow(writer.id)
-                writer.live, writer.state = False, "slow"
-                writer.queue.clear()
-                writer.queued_bytes = 0
-                writer.writing_since_s = None
-        for writer in self.writers.values():  # only now, so that a journal writes for all of its copies at once
-            if writer.live:
-                writer.start_writing()
+    def _exclude_if_overflowed(self, writer: MemberWriter) -> None:
+        with self.lock:
+            if self.closed or not writer.live or self._log.get_progress(writer.id).is_live:
+                return
+            self.health.record_overflow(writer.id)
+            self._exclude(writer)
+        log.warning("copy %d is too slow; it will be refilled from its peers", writer.id)
 
-    def announce(self, vdl: int) -> None:
-        """Report a VDL, unless another thread has reported a higher one. The caller does not hold the lock."""
-        with self._announce_lock:
-            if vdl > self._announced:
-                self._announced = vdl
-                self._on_vdl(vdl)
+    def _exclude(self, writer: MemberWriter) -> None:
+        """Withdraw a slow copy, and have the others measure a baseline. The caller holds the lock."""
+        writer.state = "slow"
+        self.withdraw(writer)
+        for other in self.writers.values():
+            other.wake()
 
     def on_copy_lost(self, writer: MemberWriter, reason: str) -> None:
         """Withdraw a copy that can't be written, until it has been refilled."""
@@ -102,32 +110,32 @@ class WriteQuorum:
             if self.writers.get(writer.id) is not writer:
                 return
             was_live = writer.live
-            self._withdraw(writer)
+            self.withdraw(writer)
         if was_live:
             log.warning("copy %d of the volume is lost: %s", writer.id, reason)
         self.report_state()
 
-    def _withdraw(self, writer: MemberWriter) -> None:
+    def withdraw(self, writer: MemberWriter) -> None:
         """Stop sending to and counting a copy. The caller holds the lock."""
-        self.end_lockstep()
+        self._log.withdraw(writer.id)
         writer.live = False
-        writer.queue.clear()
-        writer.queued_bytes = 0
-        writer.writing_since_s = None
-        self.tracker.withdraw(writer.id)
         self.change.withdraw(writer.id)
 
-    def exclude_slow(self) -> None:
+    def _exclude_slow(self) -> None:
         """Exclude persistently slow copies until they are fast again or the quorum needs them."""
         with self.lock:
             now_s = self._runtime.now_s()
             live = {writer.id: writer for writer in self.writers.values() if writer.live}
-            pending = {w.id: now_s - w.writing_since_s for w in live.values() if w.writing_since_s is not None}
+            pending: dict[int, float] = {}
+            for copy in live:
+                mean_s, pending_s = self._log.take_latency_s(copy, now_s)
+                if mean_s is not None:
+                    self.health.record_write(copy, mean_s)
+                if pending_s is not None:
+                    pending[copy] = pending_s
             verdicts = self.health.evaluate(now_s, live, pending, self.can_write)
             for verdict in verdicts:
-                self._withdraw(live[verdict.copy])
-                live[verdict.copy].state = "slow"
-                live[verdict.copy].wake()
+                self._exclude(live[verdict.copy])
         for verdict in verdicts:
             log.warning("copy %d of the volume is slow and excluded: %s", verdict.copy, verdict)
 
@@ -159,7 +167,7 @@ class WriteQuorum:
             if self.fenced:
                 return
             self.fenced = reason
-            self.end_lockstep()
+            self._log.fence()
             for writer in self.writers.values():
                 writer.live = False
         self.changed.notify()
@@ -167,7 +175,7 @@ class WriteQuorum:
 
     def report_state(self) -> None:
         """Report whether the volume can be written, if that has changed. The caller does not hold the lock."""
-        with self._announce_lock:
+        with self._report_lock:
             live = sum(w.live for w in self.writers.values())
             writable = self.can_write([w.id for w in self.writers.values() if w.live]) and not self.fenced
             full = not writable and self.too_many_full()
@@ -175,6 +183,7 @@ class WriteQuorum:
             if unchanged or not self.opened or self.fenced or self.closed:
                 return
             self.writable, self._full = writable, full
+            self._log.set_writable(writable, full)
             reason = "" if writable else f"only {live} of {len(self.writers)} copies can be written"
             self._on_state(VolumeState(writable, False, self.epoch, live, reason, full))
 

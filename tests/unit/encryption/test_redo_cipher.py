@@ -7,18 +7,28 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.core._native import VolumeLog
 from aurora_mysql.encryption import redo_cipher
 from aurora_mysql.encryption.redo_cipher import HEAD_BYTES, OVERHEAD_BYTES, PLAIN_REDO, EncryptedRedo
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError, CorruptRecordError, KeyUnavailableError
+from aurora_mysql.storage.copies.format import BatchHeader, add_header_crc, decode_body
+from aurora_mysql.storage.quorum.layout import VolumeOptions
 
 ROOT = RootKey.generate()
 
 
-def encrypt(payload: bytes, lsn: int = 7, epoch: int = 2, cpl: bool = True) -> bytes:
-    sealer = EncryptedRedo(ROOT, "c").new_encryptor(os.urandom)
-    assert sealer is not None
-    return sealer.encrypt(lsn, epoch, cpl, payload)
+def encrypt_commits(payloads: list[bytes], first_lsn: int, epoch: int) -> list[bytes]:
+    """Return the records that a new writer's log stores."""
+    log = VolumeLog(epoch, first_lsn - 1, b"", VolumeOptions(), EncryptedRedo(ROOT, "c").create_writer_key(os.urandom))
+    log.join(1, first_lsn - 1)
+    log.append_group([[payload] for payload in payloads])
+    fields, body = log.start_held_batch(1).encode()
+    return [record.payload for record in decode_body(BatchHeader.decode(add_header_crc(fields, 0), 0, 0), body)]
+
+
+def encrypt(payload: bytes) -> bytes:
+    return encrypt_commits([payload], 7, 2)[0]
 
 
 @pytest.mark.parametrize("size", [0, 1, 200, (256 << 10) - 1, 256 << 10, (256 << 10) + 1, (1 << 20) + 5])
@@ -75,9 +85,7 @@ def test_writers_never_share_a_data_key() -> None:
 def test_writer_rotates_its_data_key(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(redo_cipher, "SEGMENT_BYTES", 1000)
     cipher = EncryptedRedo(ROOT, "c")
-    sealer = cipher.new_encryptor(os.urandom)
-    assert sealer is not None
-    stored = [sealer.encrypt(lsn, 1, True, bytes(400)) for lsn in range(1, 10)]
+    stored = encrypt_commits([bytes(400)] * 9, 1, 1)
     assert len({one[1:HEAD_BYTES] for one in stored}) == 3
     for lsn, one in enumerate(stored, 1):
         assert cipher.decrypt(lsn, 1, True, one) == bytes(400)

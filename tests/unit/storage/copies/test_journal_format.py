@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
+import struct
 from contextlib import suppress
 from zlib import crc32
 
 import pytest
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
-from aurora_mysql.storage.copies import journal_format
-from aurora_mysql.storage.copies.batch import Batch
-from aurora_mysql.storage.copies.journal_format import decode_extents, encode_entry, encode_target
+from aurora_mysql.storage.copies.batch import build_batch
+from aurora_mysql.storage.copies.journal_format import decode_extents
 from tests.support.byte_mutations import generate_mutations
 
 SEED, SEGMENT_SEED, COPY = 11, 22, 3
 
 
-def encode(offset: int, *, round_number: int = 0, payload: bytes = b"row", seed: int = SEED) -> bytes:
-    targets = [encode_target(COPY + 1, 1, SEGMENT_SEED, 9999), encode_target(COPY, 1, SEGMENT_SEED, offset)]
-    return encode_entry(seed, round_number, targets, *Batch(1, 1, ((payload, True),), 0).encode_without_crc())
+def encode(offset: int, *, round_number: int = 0, payload: bytes = b"row", seed: int = SEED, version: int = 1) -> bytes:
+    targets = struct.pack("<IQIQIQIQ", COPY + 1, 1, SEGMENT_SEED, 9999, COPY, 1, SEGMENT_SEED, offset)
+    batch = b"".join(build_batch(1, 1, ((payload, True),), 0).encode_without_crc())
+    content = struct.pack("<HHIQ", version, 2, len(batch), round_number) + targets + batch
+    return struct.pack("<4sI", b"AJE1", crc32(content, seed)) + content
 
 
 def decode(first_half: bytes, second_half: bytes = b"") -> dict[int, bytearray]:
@@ -27,7 +29,7 @@ def decode(first_half: bytes, second_half: bytes = b"") -> dict[int, bytearray]:
 
 
 def test_adjacent_batches_are_joined_as_the_segment_stores_them() -> None:
-    stored = b"".join(Batch(1, 1, ((b"row", True),), 0).encode(SEGMENT_SEED))
+    stored = b"".join(build_batch(1, 1, ((b"row", True),), 0).encode(SEGMENT_SEED))
     assert decode(encode(64) + encode(64 + len(stored))) == {64: 2 * stored}
 
 
@@ -47,10 +49,8 @@ def test_row_that_looks_like_an_entry_is_ignored() -> None:
     assert decode(partly_overwritten) == {}
 
 
-def test_newer_format_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    with monkeypatch.context() as patch:
-        patch.setattr(journal_format, "_VERSION", 2)
-        entry = encode(100)
+def test_newer_format_is_refused() -> None:
+    entry = encode(100, version=2)
     with pytest.raises(VolumeFormatError, match="use a newer release"):
         decode(entry)
 

@@ -10,13 +10,14 @@ import pytest
 
 from aurora_mysql.storage.copies.format import Fence, SegmentHeader
 from aurora_mysql.storage.copies.local_copy import LocalCopy, create_volume
-from aurora_mysql.storage.copies.preallocation import NO_LSN, BatchBoundaries, SegmentPreallocator, estimate_next_start
+from aurora_mysql.storage.copies.preallocation import NO_LSN, SegmentPreallocator, estimate_next_start
 from aurora_mysql.storage.copies.segment import SegmentFile
 from aurora_mysql.storage.copies.segment_allocator import SegmentAllocator
 from aurora_mysql.storage.io.disk import LOCAL_DISK
 from aurora_mysql.storage.io.runtime import ThreadRuntime, Worker
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import VolumeOptions, default_layout
+from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
 from aurora_mysql.storage.volume.volume import Volume
 
 OPTIONS = VolumeOptions(segment_bytes=16 << 10, retry_interval_s=0.02, watch_interval_s=0.05)
@@ -36,18 +37,6 @@ def test_the_next_segment_begins_before_this_one_is_full(
     start: int, last: int, used: int, left: int, expected: int
 ) -> None:
     assert estimate_next_start(start, last, used, left) == expected
-
-
-def test_similarly_full_copies_share_a_segment_boundary() -> None:
-    cuts = BatchBoundaries()
-    assert cuts.after(0) == NO_LSN
-    assert cuts.reserve_near(200, 100) == 200
-    assert cuts.reserve_near(190, 101) == 200
-    assert cuts.reserve_near(220, 101) == 200
-    assert cuts.reserve_near(150, 101) == 150
-    assert (cuts.after(101), cuts.after(150), cuts.after(200)) == (150, 200, NO_LSN)
-    assert cuts.reserve_near(90, 160) == 161  # everything up to 160 has been sent
-    assert cuts.reserve_near(161, 200) == 201
 
 
 class ManualRuntime(ThreadRuntime):
@@ -161,12 +150,14 @@ def write(volume: Volume, count: int) -> None:
     for _ in range(count):
         lsn = volume.append([bytes(500)])
         until(lambda lsn=lsn: all(writer.scl >= lsn for writer in volume.writers()))  # type: ignore[misc]
-        until(lambda: all(_idle(writer._preallocator) for writer in volume.writers()))
+        until(lambda: all(_is_preallocated(writer) for writer in volume.writers()))
 
 
-def _idle(following: SegmentPreallocator) -> bool:
-    ordered = following._pending
-    return ordered is None or ordered.ready
+def _is_preallocated(writer: LocalCopyWriter) -> bool:
+    if writer.unused_bytes > OPTIONS.segment_bytes // 2:
+        return True
+    pending = writer._preallocator._pending
+    return pending is not None and pending.ready
 
 
 def test_no_commit_waits_for_a_new_segment(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:

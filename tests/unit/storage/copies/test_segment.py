@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.storage.copies.batch import Batch
+from aurora_mysql.storage.copies.batch import build_batch
 from aurora_mysql.storage.copies.format import SEGMENT_HEADER_BYTES, SegmentHeader
 from aurora_mysql.storage.copies.segment import SegmentFile
 from aurora_mysql.storage.io.disk import LOCAL_DISK, LocalFile, write_all
@@ -22,7 +22,7 @@ def write_segment(path: Path, *offsets: int) -> int:
     write_all(file, header.encode(), 0)
     end = 0
     for number, offset in enumerate(offsets):
-        batch = Batch(1, 1 + number, ((b"row", True),), 0)
+        batch = build_batch(1, 1 + number, ((b"row", True),), 0)
         data = b"".join(batch.encode(header.seed))
         write_all(file, data, offset)
         end = end or offset + len(data)

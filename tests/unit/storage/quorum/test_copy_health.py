@@ -21,12 +21,10 @@ class SimulatedVolume:
 
     def second(self, took: Mapping[int, float], pending: Mapping[int, float] | None = None) -> list[int]:
         """Simulate one second and return the excluded copies. Writes take 1 ms unless `took` says otherwise."""
-        out: list[int] = []
-        for copy in sorted(self.live - set(pending or {})):
-            if copy in self.live and self.health.record_write(copy, took.get(copy, 0.001), self.now_s):
-                found = self.health.evaluate(self.now_s, self.live, pending or {}, can_write)
-                out += [verdict.copy for verdict in found]
-                self.live -= set(out)
+        for copy in self.live - set(pending or {}):
+            self.health.record_write(copy, took.get(copy, 0.001))
+        out = [verdict.copy for verdict in self.health.evaluate(self.now_s, self.live, pending or {}, can_write)]
+        self.live -= set(out)
         self.now_s += 1.0
         return out
 
@@ -41,16 +39,16 @@ def can_write(ids: Collection[int]) -> bool:
 def test_persistently_slow_copy_is_excluded() -> None:
     watch = SimulatedVolume()
     assert watch.seconds(5, {}) == []
-    assert watch.seconds(5, {6: 0.1}) == []
+    assert watch.seconds(4, {6: 0.1}) == []
     assert watch.seconds(1, {6: 0.1}) == [6]
     assert watch.live == ALL - {6}
 
 
 def test_verdict_reports_the_latencies() -> None:
     watch = SimulatedVolume()
-    watch.seconds(5, {6: 0.1})
+    watch.seconds(4, {6: 0.1})
     for copy in ALL:
-        watch.health.record_write(copy, 0.1 if copy == 6 else 0.001, watch.now_s)
+        watch.health.record_write(copy, 0.1 if copy == 6 else 0.001)
     (verdict,) = watch.health.evaluate(watch.now_s + 1, watch.live, {}, can_write)
     assert str(verdict) == "a write takes 100.0 ms, with its peers 1.0 ms"
     assert watch.health.latency_ms(6) == 100.0
@@ -126,7 +124,7 @@ def test_idle_time_does_not_count() -> None:
     watch.seconds(4, {6: 0.1})
     watch.now_s += 3600
     assert watch.seconds(2, {}) == []
-    assert watch.seconds(5, {6: 0.1}) == []
+    assert watch.seconds(4, {6: 0.1}) == []
 
 
 def test_zero_threshold_disables_exclusion() -> None:

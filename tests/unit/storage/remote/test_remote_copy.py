@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from aurora_mysql.errors import FencedError, StorageError
-from aurora_mysql.storage.copies.batch import Batch
+from aurora_mysql.storage.copies.batch import Batch, build_batch
 from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import Fence
 from aurora_mysql.storage.io.disk import LOCAL_DISK
@@ -62,7 +62,7 @@ def create_remote_copy(root: Path) -> tuple[RemoteCopy, FakeLink]:
 
 
 def batch(lsn: int, size: int = 1) -> Batch:
-    return Batch(1, lsn, ((b"x" * size, True),), 0)
+    return build_batch(1, lsn, ((b"x" * size, True),), 0)
 
 
 def test_delayed_abandoned_request_has_no_effect(tmp_path: Path) -> None:

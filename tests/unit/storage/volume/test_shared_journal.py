@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +14,7 @@ from aurora_mysql.encryption.redo_cipher import EncryptedRedo
 from aurora_mysql.encryption.root_key import KEY_BYTES, RootKey
 from aurora_mysql.errors import QuorumLostError
 from aurora_mysql.storage.copies.format import SEGMENT_HEADER_BYTES
-from aurora_mysql.storage.io.disk import LocalDisk, LocalFile
+from aurora_mysql.storage.io.disk import LocalDisk
 from aurora_mysql.storage.quorum.layout import VolumeOptions
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import Volume
@@ -60,23 +60,15 @@ def crash(rig: VolumeHarness, *, loses_power: bool) -> None:
 
 
 @pytest.mark.parametrize(("disks", "journaled"), [("aaaaaa", 6), ("aabbcc", 6), ("aaaaab", 5), ("abcdef", 0)])
-def test_commit_takes_one_sync_per_disk(
+def test_copies_on_a_disk_share_one_journal(
     rig: VolumeHarness, monkeypatch: pytest.MonkeyPatch, disks: str, journaled: int
 ) -> None:
     monkeypatch.setattr(LocalDisk, "device", lambda self, path: ord(disks[int(path.name[-1]) - 1]))
     volume = wait_for_journal(rig.open(OPTIONS), journaled)
-    until(lambda: is_healthy(volume))
-    synced: list[LocalFile] = []
-
-    def write_synced(file: LocalFile, buffers: Sequence[bytes], offset: int) -> int:
-        synced.append(file)
-        return file.write_at(b"".join(buffers), offset)
-
-    monkeypatch.setattr(LocalFile, "write_synced", write_synced)
-    monkeypatch.setattr(LocalFile, "sync", lambda file: synced.append(file))
     write(volume, 1)
     until(lambda: is_healthy(volume))
-    assert len(synced) == len(set(disks))
+    assert len({path.stat().st_ino for path in journals(rig)}) == len(set(disks[:journaled]))
+    assert all(path.read_bytes().count(b"AJE1") == 1 for path in journals(rig))
 
 
 @pytest.mark.parametrize("first", ["read", "last_known_vdl", "recoverable_vdl", "writer"])

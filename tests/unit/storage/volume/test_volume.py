@@ -49,6 +49,7 @@ class HangingInjector(FaultInjector):
     def hang(self, directory: Path) -> None:
         self._released.clear()
         self._hung_prefixes = (f"{directory}/",)
+        self._notify_watchers()
 
     def clear(self) -> None:
         super().clear()
@@ -165,7 +166,8 @@ def test_writer_and_readers_read_commits_in_order(rig: VolumeHarness) -> None:
     assert [(r.lsn, r.payload, r.cpl) for r in volume.read(1, 100)] == expected
     reader = VolumeReader(rig.root, rig.layout, "c")
     assert [(r.lsn, r.payload, r.cpl) for r in reader.read(1, last)] == expected
-    assert rig.vdls == sorted(rig.vdls) and rig.vdls[-1] == last
+    until(lambda: rig.vdls[-1:] == [last])
+    assert rig.vdls == sorted(rig.vdls)
 
 
 def test_a_restart_keeps_everything_in_a_new_epoch(rig: VolumeHarness) -> None:
@@ -350,7 +352,7 @@ def test_slow_copy_is_excluded_and_rejoins_when_fast(rig: VolumeHarness) -> None
     write(volume, 5)
     rig.board.add([rig.path(6)], 100, 600, delay_ms=DELAY_MS)
     write_until(volume, lambda: states(volume)[6] == "slow")
-    assert not volume.quorum.writers[6].queue
+    assert not volume.log.get_progress(6).queued_batches
     last = write(volume, 20)
     found = volume.status().copies[5]
     assert (found.state, found.scl < last) == ("slow", True)

@@ -9,7 +9,6 @@ mod execution;
 mod frame;
 mod full_text;
 mod install;
-mod journal;
 mod literals;
 mod locks;
 mod packet_batch;
@@ -81,7 +80,6 @@ mod _native {
         frame::Frame,
         full_text::{TextQuery, Tokenizer},
         install::{InstalledRecords, Installer},
-        journal::{CopyFiles, InodeThread, JournalCompletions, JournalThread},
         literals::{fold_long_statement, fold_statement, read_plain_parameters, split_literals, unpack_units},
         locks::{Locks, list_lock_modes},
         page_waits::{MissedPages, call_without_waiting},

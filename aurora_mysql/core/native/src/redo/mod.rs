@@ -2,7 +2,6 @@
 
 pub mod change;
 pub mod history;
-pub mod journal;
 pub mod net_change;
 mod values;
 mod written;
