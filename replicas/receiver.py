@@ -1,4 +1,8 @@
-"""The reader's end of the redo stream, which passes complete commits to the engine in LSN order without gaps."""
+"""The reader's end of the redo stream, which passes complete commits to the engine in LSN order without gaps.
+
+A thread of the core installs most commits and answers heartbeats. This module connects, catches up from the volume, and
+ingests the commits that the core leaves to Python.
+"""
 
 from __future__ import annotations
 
@@ -7,20 +11,18 @@ import logging
 import socket
 import time
 import uuid
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from pathlib import Path
-from typing import Any, Protocol
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, NoReturn, Protocol
 
+from aurora_mysql.core._native import LagMeter, RedoReceiver
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.throttle import MIN_PRESSURE
 from aurora_mysql.errors import AuroraError, QuorumLostError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler, is_large_record
-from aurora_mysql.redo.frame_protocol import FrameProtocol
 from aurora_mysql.redo.frames import (
-    ACK,
     GONE,
     HEARTBEAT,
     HELLO,
-    MAX_LAG_MS,
     PREPARED_INDEXES,
     PRESSURE,
     PROGRESS,
@@ -32,13 +34,15 @@ from aurora_mysql.redo.frames import (
     SYNCED,
     TABLES_LOCKED,
     WELCOME,
+    Hello,
+    decode_frame_body,
     encode_frame,
 )
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.storage.remote.methods import RecordFields
-from replicas.lag import LagMeter
 from replicas.prepared_indexes import apply_prepared_indexes, set_prepared_indexes
+from replicas.stream_link import StreamLink
 from replicas.topology import TopologyRow
 from replicas.writer_sync import WriterSync
 
@@ -47,7 +51,6 @@ log = logging.getLogger(__name__)
 _BATCH_COMMITS = 500
 _BATCH_BYTES = 16 << 20
 _IDLE_TIMEOUT_S = 2.0
-_HANDSHAKE_TIMEOUT_S = 5.0
 _FIRST_WAIT_S, _MAX_WAIT_S = 0.02, 0.5
 _LOG_INTERVAL_S = 10.0
 _SYNC_FRAME = encode_frame(SYNC, None)
@@ -96,14 +99,12 @@ class Receiver:
         self._epoch = 0
         self._task: asyncio.Task[None] | None = None
         self._ingesting: asyncio.Task[None] | None = None
+        self._link: StreamLink | None = None
+        #: The last body of each type of frame that describes the cluster.
+        self._status: dict[int, bytes] = {}
         self._last_logged = ""
         self.lag = lag
         self.session_id = str(uuid.uuid4())
-        self.topology: Sequence[TopologyRow] = ()
-        #: Each reader's LSN, as last reported by the writer of a multi-machine cluster.
-        self.progress: Mapping[str, int] = {}
-        #: The LSN of each instance's oldest snapshot, as last reported by the writer.
-        self.oldest_views: Mapping[str, int] = {}
         self.connected = False
         #: True once a writer has said which tables its row store has.
         self.knows_stored_tables = False
@@ -116,6 +117,26 @@ class Receiver:
         """The port and epoch of the followed writer. The port is 0 if there is none."""
         return self._port, self._epoch
 
+    @property
+    def topology(self) -> Sequence[TopologyRow]:
+        heartbeat = self._read_status(HEARTBEAT)
+        return () if heartbeat is None else heartbeat[3]
+
+    @property
+    def progress(self) -> Mapping[str, int]:
+        """Each reader's LSN, as last reported by the writer of a multi-machine cluster."""
+        return self._read_status(PROGRESS) or {}
+
+    @property
+    def oldest_views(self) -> Mapping[str, int]:
+        """The LSN of each instance's oldest snapshot, as last reported by the writer."""
+        return self._read_status(READ_VIEWS) or {}
+
+    def _read_status(self, kind: int) -> Any:
+        if self._link is not None:
+            self._status |= self._link.native.take_status()
+        return decode_frame_body(self._status[kind]) if kind in self._status else None
+
     def follow(self, port: int, epoch: int) -> None:
         """Follow the writer of `epoch` at this loopback port; 0 waits for the next one."""
         if (port, epoch) == (self._port, self._epoch) and self._task is not None and not self._task.done():
@@ -123,11 +144,13 @@ class Receiver:
         self._port, self._epoch = port, epoch
         if self._task is not None:
             self._task.cancel()
+        self._disconnect()
         self._task = asyncio.create_task(self._run(port, epoch), name="receiver") if port else None
 
     async def stop(self) -> None:
         """Stop following, and wait for any ingestion in progress to finish."""
         task, self._task, self._port = self._task, None, 0
+        self._disconnect()
         if task is not None:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
@@ -226,7 +249,7 @@ class Receiver:
                 await self._wait_for_ingestion()
                 await self._stream(port, epoch)
                 wait_s = _FIRST_WAIT_S  # the writer is reachable, and more redo may be waiting
-            except (OSError, asyncio.IncompleteReadError, TimeoutError) as error:
+            except OSError as error:
                 self._log_once(logging.INFO, f"the redo stream ended: {type(error).__name__}")
             except RedoUnavailableError as error:
                 log.warning("this instance can't follow any further: %s", error)
@@ -238,9 +261,6 @@ class Receiver:
                 self._log_once(logging.WARNING, f"waiting for the volume: {error}")
             except (AuroraError, KeyError, TypeError, ValueError) as error:
                 self._log_once(logging.ERROR, f"following the writer failed: {error}")
-            finally:
-                self.connected = False
-                self.sync.disconnect()
             wait_s = _FIRST_WAIT_S if time.monotonic() - begun_s > 5 else min(wait_s * 2, _MAX_WAIT_S)
             await asyncio.sleep(wait_s)
 
@@ -250,24 +270,21 @@ class Receiver:
             self._last_logged = text
             log.log(level, "%s", text)
 
+    def _disconnect(self) -> None:
+        """End the connection, if there is one. The core installs no more of its records after this."""
+        if self._link is not None:
+            self._link.close()
+            self._status |= self._link.native.take_status()
+        self._link = None
+        self.connected = False
+        self.sync.disconnect()
+
     async def _stream(self, port: int, epoch: int) -> None:
         """Run one connection. Return after a catch-up from the volume; any other end raises an exception."""
-        engine = self._engine
-        transport, link = await asyncio.get_running_loop().create_connection(FrameProtocol, "127.0.0.1", port)
+        link = self._link = await self._connect(port)
         try:
-            transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            next_lsn = engine.visible_lsn + 1
-            hello = {
-                "token": self._token,
-                "version": PROTOCOL_VERSION,
-                "id": engine.instance_id,
-                "session_id": self.session_id,
-                "from_lsn": next_lsn,
-                "read_port": self.read_port,
-            }
             sent_s = time.monotonic()
-            transport.write(encode_frame(HELLO, hello))
-            kind, body = await link.read(_HANDSHAKE_TIMEOUT_S)
+            kind, body = await link.read()
             if kind not in (WELCOME, GONE):
                 raise StorageError("the redo stream did not begin with a welcome")
             vdl, writer_epoch = body
@@ -275,106 +292,78 @@ class Receiver:
                 raise StorageError(f"the writer at port {port} is of epoch {writer_epoch}, not {epoch}")
             if self.first_writer_vdl is None:
                 self.first_writer_vdl = vdl
-            if kind == GONE:
-                if vdl < engine.visible_lsn:
-                    raise RedoUnavailableError(f"LSN {engine.visible_lsn} is beyond the writer's VDL {vdl}")
-                await self.catch_up(vdl)
-                return
-            self.connected, self._last_logged = True, ""
-            self.sync.connect(lambda: transport.write(_SYNC_FRAME), time.monotonic() - sent_s)
-            redo = StreamedRedo(next_lsn, engine.directory)
-
-            def handle_frame(kind: int, body: Any) -> Coroutine[object, object, None] | None:
-                if kind == REDO:
-                    vdl, records = body
-                    if redo.should_use_thread(records):
-                        return self._decode_in_thread(redo, records, vdl)
-                    commits = redo.assemble(records)
-                    if not commits:
-                        return None
-                    if not engine.try_ingest(commits, vdl):
-                        return self._ingest_later(commits, vdl)
-                    self._record_lag(commits, vdl)
-                elif kind == SYNCED:
-                    self.sync.handle_answer(has_locked_tables=bool(body))
-                elif kind == TABLES_LOCKED:
-                    self.sync.handle_locked_tables()
-                    engine.native.recheck_reads()
-                elif kind == HEARTBEAT:
-                    vdl, _, sent_us, self.topology = body
-                    self.knows_stored_tables = True  # an older writer names none
-                    now_us = time.time_ns() // 1000
-                    self.lag.heartbeat(vdl, sent_us, now_us, engine.visible_lsn)
-                    self._acknowledge(transport, self.lag.lag_ms(now_us))
-                    if engine.announced_indexes:  # their table may have been loaded since
-                        apply_prepared_indexes(engine)
-                elif kind == READ_VIEWS:
-                    self.oldest_views = body
-                elif kind == STORED_TABLES:
-                    self.knows_stored_tables = True
-                    engine.row_store.warming.follow(body)
-                elif kind == PREPARED_INDEXES:
-                    set_prepared_indexes(engine, body)
-                elif kind == PROGRESS:
-                    self.progress = body
-                return None
-
-            await link.serve(handle_frame, _IDLE_TIMEOUT_S)
+            if kind == WELCOME:
+                self.connected = True
+                self._last_logged = ""
+                self.sync.connect(lambda: link.native.send(_SYNC_FRAME), time.monotonic() - sent_s)
+                await self._handle_frames(link)
         finally:
-            transport.abort()
+            if self._link is link:
+                self._disconnect()
+        if vdl < self._engine.visible_lsn:
+            raise RedoUnavailableError(f"LSN {self._engine.visible_lsn} is beyond the writer's VDL {vdl}")
+        await self.catch_up(vdl)
 
-    def _acknowledge(self, transport: asyncio.WriteTransport, lag_ms: float | None) -> None:
+    async def _connect(self, port: int) -> StreamLink:
+        """Connect to the writer and send HELLO."""
         engine = self._engine
-        if lag_ms is not None:
-            engine.native.core.set_recent_until(time.monotonic() + (MAX_LAG_MS - lag_ms) / 1000)
-        transport.write(
-            encode_frame(ACK, [engine.visible_lsn, lag_ms, self._cpu_percent()])
-            + encode_frame(READ_VIEWS, engine.oldest_view_lsn)
-            + encode_frame(PRESSURE, engine.backpressure.get_pressure())
-        )
+        with socket.socket() as connection:
+            connection.setblocking(False)
+            await asyncio.get_running_loop().sock_connect(connection, ("127.0.0.1", port))
+            hello: Hello = {
+                "token": self._token,
+                "version": PROTOCOL_VERSION,
+                "id": engine.instance_id,
+                "session_id": self.session_id,
+                "from_lsn": engine.visible_lsn + 1,
+                "read_port": self.read_port,
+            }
+            native = RedoReceiver(engine.native.core, self.lag, connection, hello["from_lsn"], _IDLE_TIMEOUT_S)
+        native.send(encode_frame(HELLO, hello))
+        return StreamLink(native)
 
-    async def _decode_in_thread(self, redo: StreamedRedo, records: Sequence[RecordFields], vdl: int) -> None:
-        commits = await asyncio.to_thread(redo.assemble, records)
+    async def _handle_frames(self, link: StreamLink) -> NoReturn:
+        engine = self._engine
+        assembler = CommitAssembler(engine.directory)
+        self._report(link)
+        while True:
+            kind, body = await link.read()
+            if kind == REDO:
+                await self._ingest_records(assembler, *body)
+            elif kind == SYNCED:
+                self.sync.handle_answer(has_locked_tables=bool(body))
+            elif kind == TABLES_LOCKED:
+                self.sync.handle_locked_tables()
+                engine.native.recheck_reads()
+            elif kind == HEARTBEAT:
+                self.knows_stored_tables = True  # an older writer names none
+                self._report(link)
+                if engine.announced_indexes:  # their table may have been loaded since
+                    apply_prepared_indexes(engine)
+            elif kind == STORED_TABLES:
+                self.knows_stored_tables = True
+                engine.row_store.warming.follow(body)
+            elif kind == PREPARED_INDEXES:
+                set_prepared_indexes(engine, body)
+                self._report(link)
+
+    def _report(self, link: StreamLink) -> None:
+        """Send the writer this reader's backlog, and tell the core's thread what only Python knows."""
+        pressure = self._engine.backpressure.get_pressure()
+        wants_heartbeat = pressure > MIN_PRESSURE or bool(self._engine.announced_indexes)
+        link.native.report(self._cpu_percent(), wants_heartbeat)
+        link.native.send(encode_frame(PRESSURE, pressure))
+
+    async def _ingest_records(self, assembler: CommitAssembler, vdl: int, records: Sequence[RecordFields]) -> None:
+        """Ingest the commits that `records` complete. The core has checked that no record is missing."""
+
+        def assemble() -> list[Commit]:
+            return [commit for fields in records if (commit := assembler.feed(Record(*fields))) is not None]
+
+        is_large = assembler.partial or any([is_large_record(record[3]) for record in records])
+        commits = await asyncio.to_thread(assemble) if is_large else assemble()
         if commits:
-            await self._ingest_later(commits, vdl)
-
-    async def _ingest_later(self, commits: Sequence[Commit], vdl: int) -> None:
-        await self._ingest(commits, vdl)
-        self._record_lag(commits, vdl)
-
-    def _record_lag(self, commits: Sequence[Commit], vdl: int) -> None:
-        """Record the lag of `commits`, which have just become visible."""
+            await self._ingest(commits, vdl)
         now_us = time.time_ns() // 1000
-        self.lag.vdl = max(self.lag.vdl, vdl)
         for commit in commits:
             self.lag.record_visible(commit.commit_time_us, now_us)
-
-
-class StreamedRedo:
-    """Assembles commits from one connection's records, which must be consecutive from `next_lsn`."""
-
-    def __init__(self, next_lsn: int, directory: Path) -> None:
-        self._next_lsn = next_lsn
-        self._assembler = CommitAssembler(directory)
-
-    def should_use_thread(self, records: Sequence[RecordFields]) -> bool:
-        """Return True if :meth:`assemble` should run in a worker thread."""
-        return self._assembler.partial or any([is_large_record(record[3]) for record in records])
-
-    def assemble(self, records: Sequence[RecordFields]) -> list[Commit]:
-        """Add `records` and return the commits that they complete.
-
-        Raises:
-            StorageError: if a record is missing or damaged.
-        """
-        commits: list[Commit] = []
-        for lsn, epoch, cpl, payload in records:
-            if lsn < self._next_lsn:
-                continue  # the first frame from the writer's ring buffer may start before the requested LSN
-            if lsn != self._next_lsn:
-                raise StorageError(f"the redo stream skips from record {self._next_lsn - 1} to {lsn}")
-            self._next_lsn += 1
-            commit = self._assembler.feed(Record(lsn, epoch, cpl, payload))
-            if commit is not None:
-                commits.append(commit)
-        return commits

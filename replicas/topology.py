@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from aurora_mysql.core._native import LagMeter
 from aurora_mysql.redo.stream import Follower
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
-from replicas.lag import LagMeter
 
 WRITER_SESSION = "MASTER_SESSION_ID"
 _MIN_LAG_MS = LagMeter.MIN_LAG_MS

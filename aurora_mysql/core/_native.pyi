@@ -379,8 +379,6 @@ class Core:
         """Decline all statements after this time."""
     def limit_uncommitted_rows(self, limit_bytes: int) -> None: ...
     def set_table_locks(self, has_table_locks: bool) -> None: ...
-    def set_recent_until(self, monotonic_s: float) -> None:
-        """Until this time, let routed reads run whose sessions accept old data."""
     def keep_commit_mark(self, file: IO[bytes], token: int) -> None: ...
     def follow_commit_mark(self, path: Path) -> None:
         """Open the mark that a file names. This waits for the disk, and raises OSError."""
@@ -529,6 +527,69 @@ class TableWrites:
     def read_net_changes(self, start: bytes, size_bytes: int) -> tuple[_NetChanges, bytes | None]: ...
     def list_net_changes(self) -> _NetChanges:
         """Return the changes in the order of their first writes. None may be spilled."""
+
+@final
+class LagSummary:
+    """Has the percentiles (nearest rank) of the last 10,000 commits at most, or zeros without any."""
+
+    @property
+    def samples(self) -> int: ...
+    @property
+    def p50_ms(self) -> float: ...
+    @property
+    def p99_ms(self) -> float: ...
+    @property
+    def max_ms(self) -> float: ...
+
+@final
+class LagMeter:
+    """Measures replica lag. Times are Unix microseconds: `now_us` by this machine's clock, others by the writer's."""
+
+    #: A reader never reports a lag of 0, which identifies the writer.
+    MIN_LAG_MS: float
+    #: The routing endpoint bypasses a reader that lags by more than this.
+    MAX_LAG_MS: int
+
+    @property
+    def vdl(self) -> int: ...
+    @property
+    def in_sync_us(self) -> int:
+        """All commits made before this time are visible here."""
+
+    def set_offset(self, offset_us: int) -> None:
+        """Set how far the writer's clock is ahead of this machine's."""
+
+    def record_visible(self, commit_time_us: int, now_us: int) -> None: ...
+    def lag_ms(self, now_us: int) -> float | None:
+        """Return the current lag, or None before the first measurement. It grows while the stream is broken."""
+
+    def lag_lsn(self, visible_lsn: int) -> int:
+        """Return the number of records that the writer has reported durable and that are not visible here."""
+
+    def clear_samples(self) -> None: ...
+    def summary(self) -> LagSummary: ...
+
+@final
+class RedoReceiver:
+    """Reads one connection of the redo stream on its own thread, which installs records and answers heartbeats."""
+
+    def __new__(cls, core: Core, lag: LagMeter, socket: HasFileno, next_lsn: int, timeout_s: float) -> RedoReceiver: ...
+    def close(self) -> None:
+        """End the connection, and wait for the thread."""
+
+    def fileno(self) -> int:
+        """Return a descriptor that is readable when :meth:`take_frames` should be called."""
+
+    def take_frames(self) -> tuple[list[tuple[int, bytes]], bool, Exception | None]:
+        """Return the frames for Python, whether the thread waits for :meth:`resume`, and the error that ended it."""
+
+    def resume(self) -> None: ...
+    def take_status(self) -> dict[int, bytes]:
+        """Return the newest bodies of HEARTBEAT, READ_VIEWS and PROGRESS that have arrived since the last call."""
+
+    def send(self, frames: bytes) -> None: ...
+    def report(self, cpu_percent: float, wants_heartbeat: bool) -> None:
+        """Set the CPU use that ACK carries, and whether Python gets every heartbeat even while no redo arrives."""
 
 @final
 class RedoSender:

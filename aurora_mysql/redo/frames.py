@@ -20,8 +20,6 @@ PRESSURE = 13
 PREPARED_INDEXES = 14
 PreparedIndexes = Sequence[tuple[int, Sequence[Sequence[str]]]]
 PROTOCOL_VERSION = 1
-#: The routing endpoint bypasses a reader that lags by more than this, even for a session that accepts old data.
-MAX_LAG_MS = 1000
 #: The length of the body, and the frame's type.
 HEAD = struct.Struct("<IB")
 
@@ -65,17 +63,12 @@ async def read_frame(reader: asyncio.StreamReader, *, limit_bytes: int = MAX_FRA
         IncompleteReadError: the connection ended.
     """
     length, kind = HEAD.unpack(await reader.readexactly(HEAD.size))
-    check_length(length, limit_bytes)
+    if length > limit_bytes:
+        raise StorageError(f"a redo stream frame of {length} bytes")
     return kind, decode_frame_body(await reader.readexactly(length))
 
 
-def check_length(length_bytes: int, limit_bytes: int = MAX_FRAME_BYTES) -> None:
-    """Raises StorageError for a frame that is longer than `limit_bytes`."""
-    if length_bytes > limit_bytes:
-        raise StorageError(f"a redo stream frame of {length_bytes} bytes")
-
-
-def decode_frame_body(body: bytes | memoryview) -> Any:
+def decode_frame_body(body: bytes) -> Any:
     """Decode a frame's body. Raises StorageError if it is not msgpack."""
     try:
         return msgpack.unpackb(body, strict_map_key=False)

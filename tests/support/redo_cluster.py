@@ -11,6 +11,7 @@ from typing import Any
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
+from aurora_mysql.core._native import LagMeter
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
@@ -21,7 +22,6 @@ from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.quorum.layout import Record, VolumeOptions, default_layout
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import Volume, create_volume
-from replicas.lag import LagMeter
 from replicas.promotion import promote
 from replicas.receiver import Receiver
 

@@ -26,6 +26,7 @@ from aurora_mysql.cluster.state.managed_overrides import (
     apply_resources,
 )
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
+from aurora_mysql.core._native import LagMeter
 from aurora_mysql.encryption.redo_cipher import redo_cipher
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
@@ -48,7 +49,6 @@ from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.redaction import redact
 from replicas.checked_file import DamagedBlock
 from replicas.checkpointer import Checkpointer
-from replicas.lag import LagMeter
 from replicas.rebuild import RebuildCheck
 from replicas.receiver import Receiver
 from replicas.unusable import mark_unusable

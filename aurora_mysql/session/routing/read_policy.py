@@ -8,7 +8,7 @@ from collections.abc import Callable
 from time import perf_counter
 from typing import Final, Protocol
 
-from aurora_mysql.redo.frames import MAX_LAG_MS
+from aurora_mysql.core._native import LagMeter
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.routing.state_tracker import StateTracker
 from aurora_mysql.sql.context.prepared_statement import StatementSource
@@ -90,7 +90,7 @@ class ReadPolicy:
         if self._engine.is_writer or ctx.transaction is not None:
             return False
         lag_ms = self._replication.get_lag_ms()
-        return lag_ms is None or lag_ms > MAX_LAG_MS
+        return lag_ms is None or lag_ms > LagMeter.MAX_LAG_MS
 
     def wait(self, callback: Callable[[bool], None], reads: int = 1) -> None:
         """Call back with True when the reader has caught up with the writer, or with False if it is lagging."""

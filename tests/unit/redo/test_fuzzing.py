@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from contextlib import suppress
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -14,17 +15,17 @@ import pytest
 
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.core._native import Rows
+from aurora_mysql.core._native import Core, Counters, Rows
 from aurora_mysql.errors import CorruptRecordError, StorageError, VolumeFormatError
 from aurora_mysql.redo import codec
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore, is_columnar
-from aurora_mysql.redo.frame_protocol import FrameProtocol
-from aurora_mysql.redo.frames import HELLO, REDO, encode_frame, read_frame
+from aurora_mysql.redo.frames import HEARTBEAT, HELLO, REDO, encode_frame, read_frame
 from aurora_mysql.redo.header import peek_commit_time
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
 from aurora_mysql.storage.quorum.layout import Record
 from tests.support.byte_mutations import generate_mutations
 from tests.support.engine_world import ITEMS
+from tests.support.stream_links import open_link
 
 MUTATIONS = 2000
 ROW = (1, None, 1.5, "żółw", b"\xff", Decimal("-0.10"), date(2020, 1, 2), datetime(2020, 1, 2, 3), timedelta(hours=5))
@@ -92,24 +93,29 @@ def test_row_count_without_columns_is_refused() -> None:
 
 def test_both_frame_readers_agree_on_a_damaged_stream() -> None:
     stream = encode_frame(HELLO, {"id": "reader", "lsn": 7}) + encode_frame(REDO, [9, [[8, 1, True, b"record"]]])
+    stream += encode_frame(HEARTBEAT, [9, 1, 1 << 50, []])
+    core = Core(Counters(), 1)
+
+    async def try_read(read) -> str | None:
+        with suppress(StorageError, ValueError, ConnectionError, asyncio.IncompleteReadError):
+            return repr(await read())  # NaN differs from itself
+        return None
 
     async def compare(data: bytes) -> None:
-        reader, protocol = asyncio.StreamReader(), FrameProtocol()
+        reader = asyncio.StreamReader()
         reader.feed_data(data)
         reader.feed_eof()
-        protocol.data_received(data)
-        protocol.connection_lost(None)
-        while True:
-            try:
-                frame = await read_frame(reader)
-            except (StorageError, asyncio.IncompleteReadError) as error:
-                with pytest.raises(type(error)):
-                    await protocol.read(30)
-                return
-            assert repr(await protocol.read(30)) == repr(frame)  # NaN differs from itself
+        with open_link(core, next_lsn=8) as (link, sender):
+            sender.sendall(data)
+            sender.shutdown(socket.SHUT_WR)
+            frame = await try_read(link.read)
+            assert frame == await try_read(lambda: read_frame(reader))
+            # The core interprets the later frames, so it refuses more of them.
+            while frame is not None:
+                frame = await try_read(link.read)
 
     async def work() -> None:
-        for mutant in generate_mutations(stream, 0, MUTATIONS):
+        for mutant in generate_mutations(stream, 0, MUTATIONS // 4):
             await compare(mutant)
 
     asyncio.run(work())

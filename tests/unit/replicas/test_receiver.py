@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +56,31 @@ def test_commits_and_schema_changes_arrive(tmp_path: Path) -> None:
         assert follower.lag_ms is not None and follower.lag_ms > 0
         await reader.crash()
         await until(lambda: "instance-2" not in stream.followers)
+        await writer.crash()
+
+    run(work)
+
+
+def test_the_core_installs_commits_without_the_event_loop_until_the_receiver_stops(tmp_path: Path) -> None:
+    async def work() -> None:
+        writer, reader = await start_writer_and_reader(tmp_path)
+        await until(lambda: reader.receiver.knows_stored_tables)
+        first_lsn = reader.engine.visible_lsn + 1
+        for number in range(3000):
+            commit = Commit(commit_time_us=time.time_ns() // 1000, changes=[TableChange(1, [(number + 2, "x")])])
+            writer.stream.sender.publish(first_lsn + number, encode_commit(commit))
+        deadline_s = time.monotonic() + 20
+        while reader.engine.visible_lsn < first_lsn:  # This blocks the event loop.
+            assert time.monotonic() < deadline_s
+        await reader.receiver.stop()
+        stopped_lsn = reader.engine.visible_lsn
+        assert await reader.ids() == list(range(1, stopped_lsn - first_lsn + 3))
+        await until(lambda: not writer.stream.followers)
+        assert reader.engine.visible_lsn == stopped_lsn
+        reader.follow(writer)
+        await until(lambda: reader.engine.visible_lsn == first_lsn + 2999)
+        assert await reader.ids() == list(range(1, 3002))
+        await reader.crash()
         await writer.crash()
 
     run(work)

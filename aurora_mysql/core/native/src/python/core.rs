@@ -86,10 +86,6 @@ impl Core {
         self.0.announce();
     }
 
-    fn set_recent_until(&self, monotonic_s: f64) {
-        self.0.freshness.recent_until_ns.store((monotonic_s * 1e9) as u64, SeqCst);
-    }
-
     fn keep_commit_mark(&self, file: &Bound<PyAny>, token: u64) -> PyResult<()> {
         *self.0.freshness.own.lock().unwrap() = Some((duplicate_descriptor(file)?.into(), token));
         self.0.announce();

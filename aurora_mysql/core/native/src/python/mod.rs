@@ -100,7 +100,7 @@ mod _native {
         session_values::SessionValues,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, Records, SavedTable, Store, Table},
-        stream::RedoSender,
+        stream::{LagMeter, LagSummary, RedoReceiver, RedoSender},
         text_rows::TextRows,
         tls::{DetachedSocket, MachineTls, TlsConfig, TlsError, TlsSession},
         transaction::Transaction,

@@ -1,10 +1,13 @@
 //! Both ends of the redo stream, which carries durable records from the writer to its readers.
 //!
-//! Python makes the handshake and then gives the socket to a thread here. `docs/internals/formats.md` has the protocol.
+//! Python connects and decides on the handshake. `docs/internals/formats.md` has the protocol.
 
 mod faults;
 pub mod follower;
 mod frames;
+pub mod inbox;
+pub mod lag;
+pub mod receiver;
 mod ring;
 pub mod sender;
 

@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::frames::{self, REDO};
-use crate::wire::msgpack::Token;
+use super::frames::{self, REDO, Record, Redo};
 
 pub type Frame = Arc<[u8]>;
 
@@ -29,17 +28,15 @@ pub struct Pending {
 
 impl Pending {
     /// Adds a record. One that exceeds `frame_bytes` gets a frame of its own.
-    pub fn add(&mut self, lsn: u64, epoch: u64, ends_commit: bool, payload: &[u8], frame_bytes: usize) {
-        if self.batches.last().is_none_or(|batch| batch.records.len() + payload.len() > frame_bytes) {
+    pub fn add(&mut self, record: &Record, frame_bytes: usize) {
+        if self.batches.last().is_none_or(|batch| batch.records.len() + record.payload.len() > frame_bytes) {
             self.batches.push(Batch::default());
         }
         let batch = self.batches.last_mut().expect("there is a batch");
-        let head = [Token::Array(4), Token::Int(lsn.into()), Token::Int(epoch.into()), Token::Bool(ends_commit)];
-        frames::append_tokens(&mut batch.records, &head);
-        frames::append_tokens(&mut batch.records, &[Token::Bytes(payload)]);
+        record.write(&mut batch.records);
         batch.count += 1;
-        batch.last_lsn = lsn;
-        self.size_bytes += payload.len();
+        batch.last_lsn = record.lsn;
+        self.size_bytes += record.payload.len();
     }
 
     pub fn skip_to(&mut self, lsn: u64) {
@@ -76,7 +73,7 @@ impl Ring {
     }
 
     fn add(&mut self, batch: &Batch) -> Frame {
-        let head = [Token::Array(2), Token::Int(self.vdl.into()), Token::Array(batch.count)];
+        let head = Redo::make_head(self.vdl, batch.count);
         let frame = Frame::from(frames::encode(REDO, &head, &batch.records));
         self.size_bytes += frame.len();
         self.frames.push_back((batch.last_lsn, frame.clone()));

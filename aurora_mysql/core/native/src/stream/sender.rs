@@ -14,7 +14,7 @@ use rustix::io::Errno;
 
 use super::faults::Faults;
 use super::follower::{Ending, Follower, Status};
-use super::frames::{self, HEARTBEAT, SYNCED, TABLES_LOCKED, WELCOME};
+use super::frames::{self, HEARTBEAT, Record, SYNCED, TABLES_LOCKED, WELCOME};
 use super::get_unix_time_us;
 use super::ring::{Frame, Pending, Ring};
 use crate::wire::msgpack::Token;
@@ -182,7 +182,8 @@ impl Sender {
             return pending.skip_to(last_lsn);
         }
         for (lsn, part) in (last_lsn + 1 - parts.len() as u64..).zip(parts) {
-            pending.add(lsn, self.epoch, lsn == last_lsn, part.as_ref(), self.limits.frame_bytes);
+            let record = Record { lsn, epoch: self.epoch, ends_commit: lsn == last_lsn, payload: part.as_ref() };
+            pending.add(&record, self.limits.frame_bytes);
         }
         pending.had_table_locks |= self.writer.has_table_locks();
         if wake_at_bytes.take_if(|&mut bytes| pending.size_bytes >= bytes).is_some() {
@@ -220,6 +221,10 @@ impl Sender {
         let missed = state.ring.list_from(from_lsn, self.limits.backlog_bytes / 2).ok_or(vdl)?;
         state.skipped.remove(&status.id);
         state.followers.retain(|earlier| earlier.status.id != status.id);
+        if state.followers.is_empty() {
+            // The topology is out of date until the next `send_status`.
+            state.next_heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
+        }
         let mut follower = Follower::new(status, socket);
         let welcome = [Token::Array(2), Token::Int(vdl.into()), Token::Int(self.epoch.into())];
         follower.queue(frames::encode(WELCOME, &welcome, &[]).into());
