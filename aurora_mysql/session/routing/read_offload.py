@@ -42,6 +42,7 @@ _MAX_FRAME_BYTES = 1 << 31
 _CONNECT_TIMEOUT_S = 1.0
 #: Timeout for the reader to apply the redo that the session must see.
 _CATCH_UP_TIMEOUT_S = 2.0
+_CATCH_UP_POLL_S = 0.002
 _CONNECTION_ERRORS = (OSError, EOFError, StorageError, TimeoutError)
 #: DuckDB errors whose class the writer restores. Others are identified by their message.
 _ERRORS: Mapping[str, type[duckdb.Error]] = {
@@ -117,6 +118,8 @@ class ReadServer(ConnectionServer):
         params = [diagnostics.token if n in request.tokens else p for n, p in enumerate(request.params)]
         try:
             async with asyncio.timeout(_CATCH_UP_TIMEOUT_S):
+                while engine.visible_lsn < request.lsn:  # Asking collects the commits, sooner than the timer would.
+                    await asyncio.sleep(_CATCH_UP_POLL_S)
                 await engine.apply_queue.wait(request.lsn, ())
         except (TimeoutError, StorageError):
             writer.write(encode_frame(NOT_NOW, None))

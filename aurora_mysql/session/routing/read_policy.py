@@ -83,7 +83,8 @@ class ReadPolicy:
         if transaction is not None and transaction.snapshot_lsn and transaction.isolation == "REPEATABLE-READ":
             return False
         newest_lsn = self._engine.native.core.find_newest_lsn() if level == GLOBAL else lsn
-        return newest_lsn is None or self._engine.visible_lsn < newest_lsn
+        # A commit is visible on the writer shortly before its mark says so, and the session may have seen it.
+        return newest_lsn is None or self._engine.visible_lsn < max(newest_lsn, lsn)
 
     def is_far_behind(self, ctx: SessionContext) -> bool:
         """Return True if this reader should be bypassed although the session need not wait."""

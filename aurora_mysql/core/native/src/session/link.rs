@@ -123,7 +123,8 @@ impl Link {
                 return require(is_recent || runner.transaction.is_some(), Declined::NotCompiled).map(|()| Gate::Open);
             }
         };
-        Ok(match needed_lsn {
+        // A commit is visible on the writer shortly before its mark says so, and the session may have seen it.
+        Ok(match needed_lsn.filter(|&lsn| lsn >= self.request.1) {
             Some(lsn) if lsn <= visible_lsn => Gate::Open,
             Some(lsn) => Gate::Lsn(lsn, Instant::now()),
             None => Gate::Sync(core.freshness.last_ticket.fetch_add(1, SeqCst) + 1),
