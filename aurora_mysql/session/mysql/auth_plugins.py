@@ -12,7 +12,7 @@ import hashlib
 import hmac
 import logging
 import time
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Collection, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
@@ -114,6 +114,9 @@ class CachingSha2PasswordPlugin(AuthPlugin):
         self._key = key
         self._pool = pool
         self._cache: OrderedDict[tuple[str, str], tuple[str, bytes]] = OrderedDict()
+        #: The hashes and digests that the threads have verified last. After a failover, all clients miss the cache at
+        #: once, and each would repeat the slow hash.
+        self._verified: deque[tuple[str, bytes]] = deque(maxlen=16)
         self._wrong_answer = key.encrypt(b"")
 
     async def auth(self, auth_info: AuthInfo | None = None) -> AuthState:
@@ -167,9 +170,14 @@ class CachingSha2PasswordPlugin(AuthPlugin):
             readable = plain is not None
             answer = xor(plain, scramble) if plain else b""
         password = answer.removesuffix(b"\0")
+        digest = hashlib.sha256(hashlib.sha256(password).digest()).digest()
+        known = dict(self._verified.copy()).get(auth_string, b"")
+        if hmac.compare_digest(digest, known) and readable:
+            return digest
         if not verify_sha2(password, auth_string) or not readable:
             return None
-        return hashlib.sha256(hashlib.sha256(password).digest()).digest()
+        self._verified.append((auth_string, digest))
+        return digest
 
 
 class IamPlugin(AbstractClearPasswordAuthPlugin):
