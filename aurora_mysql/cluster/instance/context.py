@@ -13,6 +13,7 @@ from typing import Literal, NoReturn
 from aurora_mysql.backup.archived_redo import read_with_archive
 from aurora_mysql.backup.lineage import is_foreign_checkpoint
 from aurora_mysql.cluster.instance.gc_tuning import GarbageCollector
+from aurora_mysql.cluster.instance.idleness import Idleness
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.stall_detector import StallDetector
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -133,6 +134,7 @@ class InstanceContext:
         self.is_planning = False
         self.started_engine: Engine | None = None
         self.started_server: SqlServer | None = None
+        self.idleness = Idleness(time.monotonic())
         self.stall_detector = StallDetector(confidential=root is not None)
 
     @property

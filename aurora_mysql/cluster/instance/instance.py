@@ -29,12 +29,12 @@ from aurora_mysql.cluster.instance.reporter import InstanceReporter
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.role_changes import RoleChanges
 from aurora_mysql.cluster.instance.routing import InstanceRouting
+from aurora_mysql.cluster.instance.ticker import Ticker
 from aurora_mysql.cluster.process.heartbeat import HeartbeatSender
 from aurora_mysql.cluster.process.issued_certificate import follow_issued_certificate
 from aurora_mysql.cluster.process.rpc import ControlServer
 from aurora_mysql.cluster.process.security_rules import follow_security_groups
 from aurora_mysql.cluster.process.server_options import build_server_options
-from aurora_mysql.cluster.process.stall_detector import TICK_S
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.group_parameters import PARAMETERS
@@ -95,7 +95,10 @@ class Instance:
         self._role_changes = RoleChanges(context, role, self._routing, self._access, self._stopping)
         reporter = InstanceReporter(context, role, self._routing, self._get_metrics_port)
         token = directory.token()
-        self._heartbeat = HeartbeatSender(instance_id, token, reporter.report_to_supervisor, context.stall_detector)
+        self._heartbeat = HeartbeatSender(
+            instance_id, token, reporter.report_to_supervisor, context.stall_detector, config.silence_timeout_s
+        )
+        self._ticker = Ticker(context, self._role_changes, self._multi_node, self._heartbeat)
         self._metrics = InstanceMetrics(context, role, self._multi_node, reporter.report, self._is_supervised)
         self._requests = InstanceRequests(
             context,
@@ -132,13 +135,16 @@ class Instance:
         context.directory.register_process(context.spec.id, await self._control.start())
         await self._requests.reload_settings()  # changes before the registration were not announced to this process
         self._heartbeat.start()
-        tasks = [asyncio.create_task(self._run_ticks())]
+        self._ticker.start()
+        tasks: list[asyncio.Task[None]] = []
         try:
             await self._start()
-            tasks.append(asyncio.create_task(malloc_tuning.adapt_to_workload(context.config.memory_bytes)))
+            tuning = malloc_tuning.adapt_to_workload(context.config.memory_bytes, context.idleness)
+            tasks.append(asyncio.create_task(tuning))
             await self._serve_until_stopped()
             await self._stop()
         finally:
+            self._ticker.stop()
             for task in tasks:
                 task.cancel()
             if context.query_logs is not None:
@@ -168,16 +174,6 @@ class Instance:
         finally:
             stopped.cancel()
             serving.cancel()
-
-    async def _run_ticks(self) -> None:
-        context = self._context
-        while True:
-            context.stall_detector.tick()
-            context.garbage_collector.tick()
-            self._multi_node.update_clock_offset()
-            if context.started_server is not None:
-                self._role_changes.confirm_writer_role()
-            await asyncio.sleep(TICK_S)
 
     async def _start(self) -> None:
         context = self._context
@@ -250,7 +246,7 @@ class Instance:
         follow_security_groups(context.managed, server.firewall)
         follow_issued_certificate(context.managed, server.certificate)
         self._access.custom_endpoints.follow_settings()
-        server.on_waking = self._role_changes.confirm_writer_role
+        server.on_waking = self._ticker.prepare_for_command
         server.follows_upgrade = lambda: self._requests.follows_upgrade
         watch_iam_settings(context)
         self._access.postgresql = None if postgresql is None else postgresql.start(context, executor)

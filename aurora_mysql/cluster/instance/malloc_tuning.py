@@ -20,6 +20,7 @@ from typing import BinaryIO
 
 import pyarrow as pa
 
+from aurora_mysql.cluster.instance.idleness import Idleness
 from aurora_mysql.core._native import release_unused_memory
 
 #: From malloc.h.
@@ -32,6 +33,7 @@ _MAX_ARENAS = 4
 #: This many page faults in a second indicate bulk work, which is then assumed to last this long.
 _BULK_PAGES, _BULK_S = 25_000, 20.0
 _POLL_S = 0.1
+_IDLE_POLL_S = 4.0
 #: The minimum interval of malloc_trim, and the maximum share of time spent in it, since it blocks allocations.
 _TRIM_S, _TRIM_SHARE = 2.0, 0.001
 #: The same while the instance exceeds its total.
@@ -99,7 +101,7 @@ def _read_resident_bytes(statm: BinaryIO) -> int:
     return int(statm.read().split()[1]) * resource.getpagesize()
 
 
-async def adapt_to_workload(total_bytes: int) -> None:
+async def adapt_to_workload(total_bytes: int, idleness: Idleness) -> None:
     """Adapt the malloc settings to the workload until cancelled. `total_bytes` is `memory_bytes`, or 0."""
     detector, was_bulk, changed_s, took_s = BulkDetector(), False, time.monotonic(), 0.0
     with Path("/proc/self/statm").open("rb", buffering=0) as statm:
@@ -111,4 +113,4 @@ async def adapt_to_workload(total_bytes: int) -> None:
             interval_s, share = (_URGENT_TRIM_S, _URGENT_TRIM_SHARE) if is_over else (_TRIM_S, _TRIM_SHARE)
             if is_bulk != was_bulk or now_s > changed_s + max(interval_s, took_s / share):
                 was_bulk, changed_s, took_s = is_bulk, now_s, await asyncio.to_thread(set_bulk_mode, is_bulk, is_over)
-            await asyncio.sleep(_POLL_S)
+            await idleness.sleep(_POLL_S, _IDLE_POLL_S)

@@ -33,7 +33,12 @@ class MultiNodeState:
     async def assign(self, regions: dict[str, str], writer_machine: str, term: WriterTerm | None) -> None:
         """Apply the supervisor's assignment. `writer_machine` is empty unless the writer is known and remote."""
         instance, self.regions = self._instance, regions
-        self._writer_link = instance.locator.socket_link(writer_machine) if writer_machine else None
+        link = instance.locator.socket_link(writer_machine) if writer_machine else None
+        if self._writer_link is not None and self._writer_link is not link:
+            self._writer_link.set_urgent(False)
+        if link is not None:
+            link.set_urgent(True)  # a promotion must not wait for the copies on the failed writer's machine
+        self._writer_link = link
         if instance.receiver is not None:
             instance.receiver.read_port = 0 if writer_machine else self.read_port
         if term is not None:

@@ -21,7 +21,7 @@ from aurora_mysql.sql.executor.event_scheduler import EventScheduler
 log = logging.getLogger(__name__)
 
 #: The writer may serve this long between two liveness checks. No hung writer is replaced sooner.
-_WRITER_CHECK_INTERVAL_S = 0.2
+WRITER_CHECK_INTERVAL_S = 0.2
 
 
 class RoleChanges:
@@ -41,6 +41,7 @@ class RoleChanges:
     ) -> None:
         self._instance, self._role, self._routing, self._access = instance, role, routing, access
         self._stopping = stopping
+        self._confirmed_until_s = math.inf
         self.scheduler: EventScheduler | None = None
 
     def require_term(self) -> WriterTerm:
@@ -66,7 +67,7 @@ class RoleChanges:
         if not engine.is_writer:
             self._instance.phase = "promoting"
             self._instance.warm_up.mark_current()
-            await self._routing.commit_mark.replace(_WRITER_CHECK_INTERVAL_S)
+            await self._routing.commit_mark.replace(WRITER_CHECK_INTERVAL_S)
             try:
                 self._role.term = await WriterTerm.begin(self._instance, receiver, min_epoch=min_epoch)
             except AuroraError:
@@ -119,7 +120,7 @@ class RoleChanges:
             await term.end(finish_backup=finish_backup)
 
     def confirm_writer_role_if_due(self) -> None:
-        if time.monotonic() > self._instance.server.awake_until_s:
+        if time.monotonic() > self._confirmed_until_s:
             self.confirm_writer_role()
 
     def confirm_writer_role(self) -> None:
@@ -132,13 +133,15 @@ class RoleChanges:
                 self._instance.exit_now(EXIT_FENCED)
             self._serve_until(lease.until_s)
             return
-        if now_s > self._instance.server.awake_until_s and self._role.volume is not None:
+        if now_s > self._confirmed_until_s and self._role.volume is not None:
             try:
                 self._role.volume.verify_epoch()
             except FencedError as error:
                 self._instance.on_fenced(str(error))
-        self._serve_until(now_s + _WRITER_CHECK_INTERVAL_S)
+        self._serve_until(now_s + WRITER_CHECK_INTERVAL_S)
 
     def _serve_until(self, deadline_s: float) -> None:
-        self._instance.server.awake_until_s = deadline_s
+        self._confirmed_until_s = deadline_s
+        # An idle instance must learn of the next command before it runs (see ticker.py).
+        self._instance.server.awake_until_s = -math.inf if self._instance.idleness.is_idle else deadline_s
         self._instance.server.services.engine.native.core.set_deadline(deadline_s)

@@ -52,6 +52,7 @@ from replicas.receiver import Receiver
 log = logging.getLogger(__name__)
 
 _DISK_CHECK_INTERVAL_S = 0.25
+_IDLE_DISK_CHECK_INTERVAL_S = 1.0
 _LAST_UPLOAD_TIMEOUT_S = 5.0
 #: The pause after a placement step that made progress, was blocked, or found nothing to move.
 _PLACEMENT_STEP_S, _PLACEMENT_RETRY_S, _PLACEMENT_IDLE_S = 0.1, 1.0, 0.5
@@ -291,7 +292,7 @@ class WriterTerm:
                 self.volume.has_free_space = await asyncio.to_thread(ballast.check, await self.reserve.update())
             except OSError as error:
                 log.warning("failed to check free space in the data directory: %s", error)
-            await asyncio.sleep(_DISK_CHECK_INTERVAL_S)
+            await self._instance.idleness.sleep(_DISK_CHECK_INTERVAL_S, _IDLE_DISK_CHECK_INTERVAL_S)
 
     async def end(self, *, finish_backup: bool = False) -> None:
         """Resolve all commits in flight, close the volume, and disconnect the readers.

@@ -2,7 +2,7 @@
 
 A dedicated thread sends them, so that a stalled event loop does not look like a dead process. Each datagram has the
 time since the loop last ran, and the supervisor treats the two cases differently. The same thread samples what a
-stalled loop is running (stall_detector.py).
+stalled loop is running (stall_detector.py). An idle instance's loop sends them itself (instance/ticker.py).
 """
 
 from __future__ import annotations
@@ -23,20 +23,34 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 INTERVAL_S = 0.1
+#: While the loop sends the heartbeats, the thread checks at least this often that it still does.
+_MAX_IDLE_WAIT_S = 1.0
 
 
 class HeartbeatSender:
-    """Sends `report()`, the instance's identity and the event loop's state until stopped."""
+    """Sends `report()`, the instance's identity and the event loop's state until stopped.
+
+    `silence_s` is how long the supervisor tolerates a running process without heartbeats.
+    """
 
     def __init__(
-        self, instance_id: str, token: str, report: Callable[[], InstanceReport], stall_detector: StallDetector
+        self,
+        instance_id: str,
+        token: str,
+        report: Callable[[], InstanceReport],
+        stall_detector: StallDetector,
+        silence_s: float,
     ) -> None:
         self._instance_id = instance_id
         self._token = token
         self._report = report
         self._port = 0
         self._stall_detector = stall_detector
-        self._stop = threading.Event()
+        self._idle_wait_s = min(silence_s / 3, _MAX_IDLE_WAIT_S)
+        self._is_idle = False
+        self._is_stopped = False
+        self._wakeup = threading.Event()
+        self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         self._thread = threading.Thread(target=self._run, name="heartbeat", daemon=True)
 
     def start(self) -> None:
@@ -47,26 +61,40 @@ class HeartbeatSender:
         self._port = port
 
     def stop(self) -> None:
-        self._stop.set()
+        self._is_stopped = True
+        self._wakeup.set()
+
+    def set_idle(self, is_idle: bool) -> None:
+        """Say whether the event loop calls :meth:`send` regularly. If it stalls, the thread takes over anyway."""
+        was_idle = self._is_idle
+        self._is_idle = is_idle
+        if was_idle and not is_idle:
+            self._wakeup.set()
+
+    def send(self, loop_age_s: float = 0.0, loop_activity: str = "") -> None:
+        if not self._port:
+            return
+        heartbeat: Heartbeat = {
+            "id": self._instance_id,
+            "token": self._token,
+            "loop_age_s": loop_age_s,
+            "loop_is_at": loop_activity,
+            **self._report(),
+        }
+        try:
+            self._socket.sendto(json.dumps(heartbeat).encode(), ("127.0.0.1", self._port))
+        except OSError as error:
+            log.debug("heartbeat not sent: %s", error)
 
     def _run(self) -> None:
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-            sock.setblocking(False)
-            while not self._stop.wait(INTERVAL_S):
+        with self._socket:
+            while not self._is_stopped:
                 loop_age_s, loop_activity = self._stall_detector.sample()
-                if not self._port:
-                    continue
-                heartbeat: Heartbeat = {
-                    "id": self._instance_id,
-                    "token": self._token,
-                    "loop_age_s": loop_age_s,
-                    "loop_is_at": loop_activity,
-                    **self._report(),
-                }
-                try:
-                    sock.sendto(json.dumps(heartbeat).encode(), ("127.0.0.1", self._port))
-                except OSError as error:
-                    log.debug("heartbeat not sent: %s", error)
+                is_needed = bool(loop_activity) or not self._is_idle
+                if is_needed:
+                    self.send(loop_age_s, loop_activity)
+                if self._wakeup.wait(INTERVAL_S if is_needed else self._idle_wait_s):
+                    self._wakeup.clear()
 
 
 class HeartbeatReceiver(asyncio.DatagramProtocol):

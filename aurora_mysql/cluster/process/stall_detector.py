@@ -61,12 +61,13 @@ class StallDetector:
         self._logged_s = -_QUIET_S
         self._unlogged = 0
 
-    def tick(self) -> None:
-        """Measure the loop's delay. Call this on the loop every :data:`TICK_S`."""
+    def tick(self, next_tick_s: float = TICK_S) -> None:
+        """Measure the loop's delay. Call this on the loop, and again after `next_tick_s`."""
         now_s, cpu_s = time.monotonic(), time.thread_time()
         delay_s = now_s - self._last_tick_s - TICK_S
         used_s, activity = cpu_s - self._cpu_s, self._activity
-        self._last_tick_s, self._cpu_s = now_s, cpu_s
+        self._last_tick_s = now_s + next_tick_s - TICK_S  # a longer wait that is intended is no delay
+        self._cpu_s = cpu_s
         self._activity, self._log_after_s = "", _LONG_STALL_S
         if delay_s > STALL_S and self.serving:
             self._record_stall(now_s, delay_s, used_s, activity)
@@ -84,7 +85,7 @@ class StallDetector:
 
     def sample(self) -> tuple[float, str]:
         """Return the time since the last tick and, in a stall, what the loop is running. Call from another thread."""
-        age_s = time.monotonic() - self._last_tick_s
+        age_s = max(time.monotonic() - self._last_tick_s, 0.0)
         if age_s < STALL_S:
             return age_s, ""
         with _gc_disabled():

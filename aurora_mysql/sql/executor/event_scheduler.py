@@ -36,6 +36,7 @@ from aurora_mysql.sql.statements.ddl.programs.event_schedule import (
     compute_start_us,
     has_same_schedule,
 )
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
@@ -162,7 +163,7 @@ class EventScheduler:
                 log.warning("event scheduler error, continuing: %s", error)
             except Exception:
                 log.exception("unexpected event scheduler error, continuing")
-            await asyncio.sleep(_TICK_S)
+            await sleep_aligned(_TICK_S)
 
     @property
     def _is_on(self) -> bool:

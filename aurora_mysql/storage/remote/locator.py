@@ -61,7 +61,7 @@ class Locator:
 
     def relative_path(self, layout: CopyLayout) -> Path:
         """Return the copy's path, relative to the data directory if it lies inside it."""
-        return layout.path.relative_to(self._root) if layout.path.is_relative_to(self._root) else layout.path
+        return _make_relative(layout.path, self._root)
 
     def link(self, machine: str) -> Link:
         return self.socket_link(machine)
@@ -86,6 +86,11 @@ class Locator:
 
     def gc_lock(self, volume_dir: Path) -> LocalGcLock | DistributedGcLock:
         return DistributedGcLock(self.node_dir, self.link) if self.node_dir.exists else LocalGcLock(volume_dir)
+
+
+@lru_cache(maxsize=256)  # each renewal of the lease needs the paths of all copies
+def _make_relative(path: Path, root: Path) -> Path:
+    return path.relative_to(root) if path.is_relative_to(root) else path
 
 
 @lru_cache(maxsize=64)

@@ -24,6 +24,7 @@ from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
 from aurora_mysql.storage.remote.wire import UnreachableError
 from aurora_mysql.util.threads import NoThreadError, start_thread
+from aurora_mysql.util.timers import compute_aligned_delay_s
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +32,11 @@ log = logging.getLogger(__name__)
 HEARTBEAT_TIMEOUT_S = 1.0
 #: The timeout for requests that wait for a disk. Heartbeats detect a dead machine sooner.
 REQUEST_TIMEOUT_S = 60.0
+#: The interval of an urgent link's heartbeats, and of attempts to connect.
 _HEARTBEAT_INTERVAL_S = 0.1
+_NORMAL_HEARTBEAT_INTERVAL_S = 0.5
+#: Once a link is urgent, the machine has at least this share of the timeout to answer.
+_URGENT_TIMEOUT_SHARE = 0.65
 _HEAD = struct.Struct("<I")
 #: `tcpi_bytes_acked` in Linux's `struct tcp_info`.
 _TCP_BYTES_ACKED = struct.Struct("=120xQ")
@@ -164,11 +169,25 @@ class SocketLink:
         self._unreachable_reason = ""
         self._answered_s = self._last_grant_s = -math.inf
         self.clock_offset_s, self.clock_error_s = 0.0, math.inf
+        self._urgent_since_s = math.inf
+        self._wakeup_fd = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
         start_thread(self._watch, f"link-{name}")
 
     @property
     def is_reachable(self) -> bool:
-        return not self._unreachable_reason and time.monotonic() - self._answered_s < self.silence_s
+        normal_end_s = self._answered_s + _NORMAL_HEARTBEAT_INTERVAL_S + self.silence_s
+        urgent_end_s = max(
+            self._answered_s + self.silence_s, self._urgent_since_s + _URGENT_TIMEOUT_SHARE * self.silence_s
+        )
+        return not self._unreachable_reason and time.monotonic() < min(normal_end_s, urgent_end_s)
+
+    def set_urgent(self, is_urgent: bool) -> None:
+        """Say whether a failover may depend on this machine's state. An urgent link sends heartbeats more often."""
+        if not is_urgent:
+            self._urgent_since_s = math.inf
+        elif self._urgent_since_s == math.inf:
+            self._urgent_since_s = time.monotonic()
+            os.eventfd_write(self._wakeup_fd, 1)
 
     @property
     def writer_idle_s(self) -> float:
@@ -227,10 +246,19 @@ class SocketLink:
                 conn = self._open_connection()
                 while True:
                     self._exchange_heartbeat(conn)
-                    time.sleep(_HEARTBEAT_INTERVAL_S)
+                    self._wait_for_next_heartbeat(conn)
             except UnreachableError as error:
                 self._mark_unreachable(str(error.strerror))
             time.sleep(_HEARTBEAT_INTERVAL_S)
+
+    def _wait_for_next_heartbeat(self, conn: SocketConnection) -> None:
+        """Return early if the link becomes urgent, or if the service closes the connection, as at a restart."""
+        interval_s = _NORMAL_HEARTBEAT_INTERVAL_S if self._urgent_since_s == math.inf else _HEARTBEAT_INTERVAL_S
+        poll = select.poll()
+        for descriptor in (conn.socket.fileno(), self._wakeup_fd):
+            poll.register(descriptor, select.POLLIN)
+        if self._wakeup_fd in dict(poll.poll(compute_aligned_delay_s(interval_s) * 1000)):
+            os.eventfd_read(self._wakeup_fd)
 
     def _exchange_heartbeat(self, conn: SocketConnection) -> None:
         began_s = time.monotonic()

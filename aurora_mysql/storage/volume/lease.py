@@ -31,7 +31,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_RENEW_INTERVAL_S = 0.1
+#: The time from one request to the next. It includes the round trip, so a slow network doesn't lengthen it.
+_RENEW_INTERVAL_S = LEASE_S / 3
+#: The pause between requests while a copy grants no lease, or an earlier writer still has one.
+_RETRY_INTERVAL_S = 0.1
 #: The fraction of a lease that the writer relies on, since another machine's clock may run faster.
 _SAFETY_FACTOR = 0.9
 
@@ -90,7 +93,7 @@ class WriterLease:
         if not self.is_valid(timeout_s):
             return False
         while (remaining_s := max(self._earlier_until_s.values()) - self._runtime.now_s()) > 0:
-            self._runtime.sleep(min(remaining_s, _RENEW_INTERVAL_S / 4) + 1e-6)  # poll: the earlier writer may resign
+            self._runtime.sleep(min(remaining_s, _RETRY_INTERVAL_S / 4) + 1e-6)  # poll: the earlier writer may resign
         return True
 
     def end(self) -> None:
@@ -122,11 +125,15 @@ class WriterLease:
         link, fence = self._locator.link(machine), self._volume.fence
         while not self._ended and (copies := self._start_renewers().get(machine)):
             sent_s = self._runtime.now_s()
+            pause_s = _RETRY_INTERVAL_S
             try:
-                self._record_grant(machine, sent_s, *request_lease(link, fence, copies, self._lease_s))
+                granting, earlier_s, epoch, granted_s = request_lease(link, fence, copies, self._lease_s)
+                self._record_grant(machine, sent_s, granting, earlier_s, epoch, granted_s)
+                if len(granting) == len(copies) and not earlier_s:
+                    pause_s = max(sent_s + _RENEW_INTERVAL_S - self._runtime.now_s(), 0.0)
             except (OSError, StorageError) as error:
                 log.debug("%s granted no lease: %s", machine, error)
-            self._ending.wait(_RENEW_INTERVAL_S)
+            self._ending.wait(pause_s)
         with self._lock:
             self._polled_machines.discard(machine)
         if self._ended:

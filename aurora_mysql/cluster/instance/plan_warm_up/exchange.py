@@ -16,6 +16,7 @@ from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.shape_list import Shape, ShapeList
+from aurora_mysql.util.timers import sleep_aligned
 from replicas.store_transfer import Peer
 
 log = logging.getLogger(__name__)
@@ -82,7 +83,7 @@ class ShapeExchange:
         for _ in range(_MAX_CHECKS):
             if self._shapes.revision > known_revision or transport.is_closing():
                 break
-            await asyncio.sleep(_CHECK_INTERVAL_S)
+            await sleep_aligned(_CHECK_INTERVAL_S)
         changed = [shape for shape in self._shapes if shape.revision > known_revision]
         changes: _Changes = {
             "list_id": self._list_id,

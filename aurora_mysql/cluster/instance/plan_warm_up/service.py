@@ -12,6 +12,7 @@ from aurora_mysql.cluster.instance.plan_warm_up.scheduler import WarmUpScheduler
 from aurora_mysql.cluster.instance.plan_warm_up.shape_file import ShapeFile
 from aurora_mysql.session.mysql.shape_planner import ShapePlanner
 from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.util.timers import sleep_aligned
 from replicas.store_transfer import Peer
 
 log = logging.getLogger(__name__)
@@ -105,7 +106,7 @@ class PlanWarmUp:
 
 async def _repeat(step: Callable[[], Awaitable[None]], interval_s: float) -> None:
     while True:
-        await asyncio.sleep(interval_s)
+        await sleep_aligned(interval_s)
         try:
             await step()
         except Exception:
