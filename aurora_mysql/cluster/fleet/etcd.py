@@ -82,8 +82,9 @@ def member_command(node_dir: NodeDirectory, cluster_id: str) -> list[str] | None
         "advertise-client-urls": client_url,
         "listen-peer-urls": _url(listening, own.etcd_ports[1]),
         "initial-advertise-peer-urls": peer_url,
-        "heartbeat-interval": 50,
+        "heartbeat-interval": 100,  # the longest that etcd allows for this timeout
         "election-timeout": 500,
+        "backend-batch-interval": "1s",  # a write is durable in etcd's log before this timer stores it again
         "pre-vote": "true",
         "auto-compaction-retention": 1,
         "enable-grpc-gateway": "true",

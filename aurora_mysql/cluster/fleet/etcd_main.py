@@ -75,6 +75,8 @@ def main() -> None:
     parser.add_argument("command", nargs="+")
     options = parser.parse_args()
     program, environment = options.command[0], minimal_environment(os.environ)
+    # With more, Go wakes other threads for every timer and message. This etcd serves a few requests a minute.
+    environment.setdefault("GOMAXPROCS", "1")
     version = subprocess.run([program, "--version"], env=environment, capture_output=True, text=True, check=False)
     for flag, _, value in (argument.partition("=") for argument in options.command):
         if flag == "--data-dir":

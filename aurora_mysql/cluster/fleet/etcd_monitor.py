@@ -18,6 +18,7 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import Roster
 from aurora_mysql.util import subprocesses
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
@@ -43,10 +44,11 @@ class EtcdMonitor:
         node_dir: NodeDirectory,
         cluster_id: str,
         view: Callable[[], ElectionView],
+        on_exit: Callable[[], None],
     ) -> None:
         self._config, self._directory, self._node_dir = config, directory, node_dir
         self._cluster_id, self._view = cluster_id, view
-        self.sidecar = Sidecar(ETCD, directory)
+        self.sidecar = Sidecar(ETCD, directory, on_exit)
         self._command: tuple[Roster, int, list[str] | None] | None = None
         self._started_for = ""
         self._is_installed = True
@@ -94,7 +96,7 @@ class EtcdMonitor:
                 await asyncio.sleep(_UNHEALTHY_INTERVAL_S)
                 for _ in range(round(_HEALTHY_INTERVAL_S / _UNHEALTHY_INTERVAL_S) - 1):
                     if self._seems_healthy():
-                        await asyncio.sleep(_UNHEALTHY_INTERVAL_S)
+                        await sleep_aligned(_UNHEALTHY_INTERVAL_S)
         finally:
             if self._checking is not None:
                 self._checking.cancel()

@@ -21,10 +21,12 @@ from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.timers import wait_aligned
 
 log = logging.getLogger(__name__)
 
 _TICK_S = 0.1
+_STEADY_TICK_S = 1.0
 #: Replica lag is corrected for clock offset, but the commit times used by restore and backtrack are not.
 _MAX_CLOCK_OFFSET_S = 0.5
 
@@ -34,24 +36,40 @@ class Fleet:
 
     Args:
         make_writer: promotes a local instance and assigns the endpoints. Its caller holds the group's lock.
+        publish_routes: updates the router's routes, without that lock.
     """
 
     def __init__(
-        self, group: InstanceGroup, managed: ManagedSettings, make_writer: Callable[[InstanceHandle], Awaitable[None]]
+        self,
+        group: InstanceGroup,
+        managed: ManagedSettings,
+        make_writer: Callable[[InstanceHandle], Awaitable[None]],
+        publish_routes: Callable[[], None],
     ) -> None:
+        self._lock = group.lock
+        self._publish_routes = publish_routes
         self._directory, self._problems = group.directory, ProblemLog(log)
         state = self.state = FleetState(group)
-        self._sidecars = {name: Sidecar(name, self._directory) for name in (STORAGE, GATEWAY)}
+        self._sidecars = {name: Sidecar(name, self._directory, state.note_change) for name in (STORAGE, GATEWAY)}
         self.routing = FleetRouting(group, state, managed, self._sidecars[GATEWAY])
         self.roster_controller = RosterController(group, state)
         self.reconciler = Reconciler(group, state, self.roster_controller, self._sidecars[STORAGE])
         self.requests = FleetRequests(group, state, self.roster_controller, self.reconciler, make_writer)
         self._tasks = (
             asyncio.create_task(self._run(), name="fleet"),
-            asyncio.create_task(state.watch_disk_space()),
-            asyncio.create_task(state.watch_processes()),
+            asyncio.create_task(state.feed.run(), name="report-feed"),
+            asyncio.create_task(state.watch_machine()),
             asyncio.create_task(state.etcd.run(), name="etcd-monitor"),
         )
+
+    @property
+    def is_steady(self) -> bool:
+        """True if nothing needs attention before the next event: all machines and sidecars work, and no zone moves."""
+        state = self.state
+        if state.may_fail_over or state.pending_roster is not None or not self.routing.is_routed:
+            return False
+        sidecars = (*self._sidecars.values(), state.etcd.sidecar)
+        return state.node_dir.roster.is_settled and all(sidecar.is_steady for sidecar in sidecars)
 
     async def close(self, *, stop_sidecars: bool) -> None:
         for task in self._tasks:
@@ -75,6 +93,9 @@ class Fleet:
             try:
                 await self._ensure_sidecars()
                 self.state.sync_peers()
+                self.state.apply_reports()
+                if self._lock.locked():  # otherwise the supervisor's own pass does this
+                    self._publish_routes()
                 self._watch_clocks()
                 # This runs without the supervisor's lock, whose holder may be waiting for the broken etcd.
                 if self.state.has_polled_peers() and self.state.pending_roster is None:
@@ -83,7 +104,10 @@ class Fleet:
                 self._problems.report("machine", logging.ERROR, "failed to maintain this machine: %s", error)
             except Exception:
                 log.exception("machine maintenance failed unexpectedly")
-            await asyncio.sleep(_TICK_S)
+            if self.is_steady:
+                await wait_aligned(self.state.changed, _STEADY_TICK_S)
+            else:
+                await asyncio.sleep(_TICK_S)  # events must not shorten the time that a stopped sidecar gets
 
     async def _ensure_sidecars(self) -> None:
         for name in (STORAGE, GATEWAY):

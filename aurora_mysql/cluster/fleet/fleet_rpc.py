@@ -90,8 +90,11 @@ class PeerRpc(Protocol):
     """The methods that a supervisor offers to the other machines."""
 
     @strict_method
-    def report(self, *, version: Sequence[int]) -> ReportDocument:
-        """Return this machine's report, with its roster if that is newer than `version`."""
+    def report(self, *, version: Sequence[int], revision: int | None = None) -> ReportDocument:
+        """Return this machine's report, with its roster if that is newer than `version`.
+
+        With the `revision` of the last answer, wait briefly for a change. An earlier release sends and accepts none.
+        """
 
     @strict_method
     def checkpoint(self, *, needs_proof: bool = False) -> CheckpointResult:

@@ -118,11 +118,12 @@ class FleetRequests:
     async def _take_checkpoint(self, needs_proof: bool = False) -> CheckpointResult:
         return await request_checkpoint(self._group.choose_checkpoint_worker(), needs_proof=needs_proof)
 
-    async def _report(self, version: Sequence[int]) -> ReportDocument:
-        roster, document = self._node_dir.roster, self._fleet.report().to_json()
+    async def _report(self, version: Sequence[int], revision: int | None = None) -> ReportDocument:
+        document = await self._fleet.feed.answer(revision)
+        roster = self._node_dir.roster
         return {**document, "roster": roster.to_json()} if roster.version > tuple(version) else document
 
-    async def merge_status(self, status: StatusDocument) -> StatusDocument:
+    async def merge_status(self, status: StatusDocument, *, is_routine: bool) -> StatusDocument:
         """Extend this machine's `status` to the whole cluster, using the last report of unreachable machines."""
         fleet = self._fleet
         instances: list[InstanceStatus] = [{**item, "machine": self._node_dir.name} for item in status["instances"]]
@@ -144,12 +145,12 @@ class FleetRequests:
             if (report := peer.report) is not None
             for process in report.processes
         ]
-        return {**status, "instances": instances, "processes": processes, "machines": await self.machines()}
+        return {**status, "instances": instances, "processes": processes, "machines": await self.machines(is_routine)}
 
-    async def machines(self) -> MachinesStatus:
+    async def machines(self, is_routine: bool = False) -> MachinesStatus:
         """Return the `machines` object of `aurora-mysql status`."""
         fleet = self._fleet
-        health = await fleet.etcd.fresh_health()
+        health = (fleet.etcd.health if is_routine else None) or await fleet.etcd.fresh_health()
         view = fleet.view()
         rows: list[MachineStatus] = []
         roster = view.roster

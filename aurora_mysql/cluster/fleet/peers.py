@@ -6,10 +6,11 @@ import asyncio
 import logging
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from aurora_mysql.cluster.fleet.fleet_rpc import PeerRpc
-from aurora_mysql.cluster.fleet.reports import Report
+from aurora_mysql.cluster.fleet.report_feed import MAX_HOLD_S
+from aurora_mysql.cluster.fleet.reports import Progress, Report, ReportDocument
 from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
 from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
@@ -19,18 +20,20 @@ from aurora_mysql.network.roster import Machine, Roster
 
 log = logging.getLogger(__name__)
 
+#: The pause before a new connection, and between requests to an earlier release, which answers them at once.
 _POLL_INTERVAL_S = 0.1
+_LATE_S = MAX_HOLD_S + 0.1
 
 
 class Peer:
     """Polls one machine for its report until :meth:`close`.
 
     Args:
-        on_report: called after each report, with the peer's roster if it sent one.
+        on_change: called when the report or `is_late` may have changed, with the peer's roster if it sent one.
         silence_s: the response timeout.
 
     Attributes:
-        last_report: the newest report, however old.
+        is_late: an answer is overdue, so the machine may be about to count as failed.
         error: why the peer is unreachable; empty while it responds.
     """
 
@@ -39,16 +42,27 @@ class Peer:
         node_dir: NodeDirectory,
         machine: Machine,
         token: str,
-        on_report: Callable[[Roster | None], None],
+        on_change: Callable[[Roster | None], None],
         silence_s: float,
     ) -> None:
         self._silence_s = silence_s
-        self._node_dir, self._machine, self._token, self._on_report = node_dir, machine, token, on_report
+        self._node_dir, self._machine, self._token, self._on_change = node_dir, machine, token, on_change
         self._control: ControlClient | None = None
         self._last_seen_s = -math.inf
-        self.last_report: Report | None = None
+        self._last_report: Report | None = None
+        #: The progress that has arrived since `_last_report` was last read.
+        self._progress: Mapping[str, Progress] = {}
+        self.is_late = True
         self.error = "no contact yet"
         self._task = asyncio.create_task(self._run(), name=f"peer-{machine.name}")
+
+    @property
+    def last_report(self) -> Report | None:
+        """The newest report, however old."""
+        if self._last_report is not None and self._progress:
+            self._last_report = self._last_report.with_progress(self._progress)
+            self._progress = {}
+        return self._last_report
 
     @property
     def report(self) -> Report | None:
@@ -72,8 +86,9 @@ class Peer:
                 if not self.error:
                     log.warning("%s does not answer: %s", self._machine.name, describe_error(error))
                 self.error = describe_error(error)
+                self._mark_late()
                 if isinstance(error, RefusedError) and "roster" in error.answer:
-                    self._on_report(Roster.from_json(error.answer["roster"]))
+                    self._on_change(Roster.from_json(error.answer["roster"]))
             except Exception:
                 log.exception("polling %s failed", self._machine.name)
             await asyncio.sleep(_POLL_INTERVAL_S)
@@ -83,17 +98,47 @@ class Peer:
         writer.write(self._token.encode() + b"\n")
         control = self._control = ControlClient(reader, writer)
         try:
+            revision = None
             while True:
-                sent_s = time.monotonic()
-                request = PeerRpc.report(version=self._node_dir.roster.version)
-                answer = await control.call(request, timeout_s=self._silence_s)
-                if self.error:
-                    log.info("%s answers", self._machine.name)
-                self.last_report, self._last_seen_s, self.error = Report.from_json(answer), sent_s, ""
-                self._on_report(Roster.from_json(answer["roster"]) if "roster" in answer else None)
-                await asyncio.sleep(_POLL_INTERVAL_S)
+                revision = await self._fetch(control, revision)
+                if revision is None:
+                    await asyncio.sleep(_POLL_INTERVAL_S)
         finally:
             self._control = None
             if not writer.is_closing():
                 writer.transport.abort()  # a graceful TLS close would wait for the peer
             control.close()
+
+    async def _fetch(self, control: ControlClient, revision: int | None) -> int | None:
+        """Wait for the next answer, and return its revision."""
+        version = self._node_dir.roster.version
+        request = PeerRpc.report(version=version)
+        if revision is not None:
+            request = PeerRpc.report(version=version, revision=revision)
+        sent_s = time.monotonic()
+        timer = asyncio.get_running_loop().call_later(_LATE_S, self._mark_late)
+        try:
+            answer = await control.call(request, timeout_s=self._silence_s + MAX_HOLD_S)
+        finally:
+            timer.cancel()
+        self._record(answer, sent_s)
+        return answer.get("revision")
+
+    def _record(self, answer: ReportDocument, sent_s: float) -> None:
+        if self.error:
+            log.info("%s answers", self._machine.name)
+        has_changed = self.is_late or "roster" in answer or "progress" not in answer
+        if "progress" not in answer:
+            self._last_report = Report.from_json(answer)
+        self._progress = answer.get("progress", {})
+        # The time of arrival would make an answer look new that has waited in the network, or for this process.
+        self._last_seen_s = min(sent_s + answer.get("held_s", 0.0), time.monotonic())
+        self.error = ""
+        self.is_late = time.monotonic() - self._last_seen_s > _LATE_S
+        if has_changed or self.is_late:
+            self._on_change(Roster.from_json(answer["roster"]) if "roster" in answer else None)
+
+    def _mark_late(self) -> None:
+        if not self.is_late:
+            self.is_late = True
+            self._on_change(None)

@@ -1,9 +1,9 @@
-"""The status report that each supervisor sends to the others ten times a second."""
+"""The status report that each supervisor sends to the others (see report_feed.py)."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NotRequired, TypedDict
 
@@ -13,6 +13,9 @@ from aurora_mysql.cluster.state.format_activation import MachineFormats
 from aurora_mysql.network.roster import RosterDocument
 from aurora_mysql.storage.quorum.membership import LayoutDocument
 from aurora_mysql.util.formats import FormatState
+
+#: An instance's visible LSN, applied LSN and lag in milliseconds, which arrive as a list.
+Progress = tuple[int, int, float | None]
 
 
 class _TermDocument(TypedDict):
@@ -30,7 +33,14 @@ class _CandidateDocument(TypedDict):
 
 
 class ReportDocument(TypedDict, total=False):
-    """A :class:`Report` as it is sent. An earlier release lacks the later keys. `roster` is sent only if it is new."""
+    """A :class:`Report` as it is sent. An earlier release lacks the later keys.
+
+    Attributes:
+        roster: sent only if it is new.
+        revision: changes with the report, apart from its progress. It is valid on this connection only.
+        held_s: how long the request has waited for a change.
+        progress: by instance id. It replaces all the report's fields if the caller has this revision.
+    """
 
     version: Sequence[int]
     claim: _TermDocument
@@ -53,6 +63,9 @@ class ReportDocument(TypedDict, total=False):
     required_formats: Sequence[str]
     active_formats: Sequence[str]
     roster: RosterDocument
+    revision: int
+    held_s: float
+    progress: Mapping[str, Progress]
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -116,8 +129,25 @@ class Report:
         """The ids of the readers that accept clients."""
         return [item["id"] for item in self.instances if (item["role"], item["state"]) == ("reader", "available")]
 
+    def list_progress(self) -> dict[str, Progress]:
+        """Return the values that change with every commit, by instance id."""
+        visible = {one.id: one.lsn for one in self.candidates}
+        return {one["id"]: (visible.get(one["id"], 0), one["applied_lsn"], one["lag_ms"]) for one in self.instances}
+
+    def with_progress(self, progress: Mapping[str, Progress]) -> Report:
+        """Return this report with other values for those of :meth:`list_progress`."""
+        candidates = []
+        for one in self.candidates:
+            visible_lsn, _, lag_ms = progress[one.id]
+            candidates.append(dataclasses.replace(one, lsn=visible_lsn, lag_ms=lag_ms or 0.0))
+        instances: list[InstanceStatus] = []
+        for item in self.instances:
+            _, applied_lsn, lag_ms = progress[item["id"]]
+            instances.append({**item, "applied_lsn": applied_lsn, "lag_ms": lag_ms})
+        return dataclasses.replace(self, candidates=tuple(candidates), instances=tuple(instances))
+
     def to_json(self) -> ReportDocument:
-        """Return the fields without copying them deeply: every other machine asks ten times a second."""
+        """Return the fields without copying them deeply."""
         candidates: list[_CandidateDocument] = [
             {
                 "id": one.id,

@@ -116,6 +116,7 @@ class RosterController:
 
     def _publish(self, roster: Roster) -> None:
         self._node_dir.save(self._node_dir.name, roster.next_version(self._fleet.claim.term))
+        self._fleet.feed.publish_soon()
         log.info("machines: %s; zones: %s", ", ".join(one.name for one in roster.machines), ", ".join(roster.kept_by))
 
     def _is_replicated(self, view: ElectionView) -> bool:

@@ -22,7 +22,7 @@ from aurora_mysql.session.routing import routes as routing
 
 log = logging.getLogger(__name__)
 
-_ROUTE_TIMEOUT_S, _HEALTH_INTERVAL_S = 0.2, 1.0
+_ROUTE_TIMEOUT_S, _HEALTH_INTERVAL_S = 0.2, 0.5
 
 
 class FleetRouting:
@@ -40,7 +40,11 @@ class FleetRouting:
         self._health_due_s = 0.0
         self._endpoints: dict[str, dict[str, CustomEndpoint] | None] = {}
         for name in (ENDPOINTS, INSTANCE_ADDRESSES):
-            managed.watch(name, partial(self._endpoints.__setitem__, name))
+            managed.watch(name, partial(self._set_endpoints, name))
+
+    def _set_endpoints(self, name: str, settings: dict[str, CustomEndpoint] | None) -> None:
+        self._endpoints[name] = settings
+        self._group.changed.set()
 
     def routes(self) -> GatewayRoutes:
         view = self._state.view()

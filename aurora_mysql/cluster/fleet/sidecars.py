@@ -12,7 +12,7 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.cluster.fleet.standby import Standby
 from aurora_mysql.cluster.members.child_process import InstanceProcess
@@ -25,9 +25,7 @@ log = logging.getLogger(__name__)
 STORAGE, GATEWAY, ETCD = SIDECARS = ("machine.storage", "machine.gateway", "machine.etcd")
 #: A process found stopped in this many consecutive checks is replaced. Unlike a timer, this tolerates a paused
 #: supervisor.
-_MAX_STOPPED_CHECKS = 20
-#: A check reads the state of every thread, so a running process is checked only this often.
-_CHECK_INTERVAL_S = 0.5
+_MAX_STOPPED_CHECKS = 17
 _KILL_TIMEOUT_S = 2.0
 
 
@@ -37,36 +35,49 @@ def build_command(name: str, directory: DataDir) -> list[str]:
 
 
 class Sidecar:
-    """One sidecar process. The supervisor's event loop calls :meth:`ensure_running` ten times a second.
+    """One sidecar process.
+
+    Its owner calls :meth:`ensure_running` after `on_exit`, about once a second, and more often unless it is steady.
 
     Attributes:
         exits: how often the current command has exited unexpectedly. The owner resets it once the process works.
     """
 
-    def __init__(self, name: str, directory: DataDir) -> None:
+    def __init__(self, name: str, directory: DataDir, on_exit: Callable[[], None] = lambda: None) -> None:
         self._name, self._directory = name, directory
+        self._on_exit = on_exit
         process_info = directory.find_process(name)
-        self._process = None if process_info is None else InstanceProcess.adopt(process_info["pid"])
+        self._process = None if process_info is None else self._watch(process_info["pid"])
         self._command: list[str] = [] if process_info is None else process_info["command"]
         self._child: subprocess.Popen[bytes] | None = None
         self._backoff, self._not_before_s, self._stopped_checks = RestartBackoff(max_s=2.0), 0.0, 0
-        self._next_check_s = 0.0
         self._standby: Standby | None = None
         #: A process that started now could not bind the address of the one that is being killed.
         self._is_exiting = False
+        self._is_wanted = False
         self.exits = 0
 
     @property
     def is_running(self) -> bool:
         return self._process is not None
 
+    @property
+    def is_steady(self) -> bool:
+        """True if the last check found the process running, or rightly absent."""
+        return not self._stopped_checks and self.is_running == self._is_wanted
+
+    def _watch(self, pid: int) -> InstanceProcess | None:
+        process = InstanceProcess.adopt(pid)
+        if process is not None:
+            process.on_exit = self._on_exit
+        return process
+
     async def ensure_running(self, command: Sequence[str] | None) -> bool:
         """Keep `command` running, or stop the process for None. Return True if this call started it."""
+        self._is_wanted = command is not None
         process = self._process
         if process is not None:
-            if self._stopped_checks or time.monotonic() >= self._next_check_s:
-                self._stopped_checks = self._stopped_checks + 1 if process.is_stopped() else 0
-                self._next_check_s = time.monotonic() + _CHECK_INTERVAL_S
+            self._stopped_checks = self._stopped_checks + 1 if process.is_stopped() else 0
             if process.exited.is_set() or self._stopped_checks > _MAX_STOPPED_CHECKS:
                 log.warning("%s (pid %d) has exited or is stopped", self._name, process.pid)
                 self.exits += 1
@@ -107,7 +118,7 @@ class Sidecar:
                 )
         if command != self._command:
             self.exits = 0
-        self._command, self._process = command, InstanceProcess.adopt(self._child.pid)
+        self._command, self._process = command, self._watch(self._child.pid)
         self._directory.register_process(self._name, 0, self._child.pid, command=command)
 
     def abandon(self) -> None:
@@ -115,6 +126,7 @@ class Sidecar:
         if self._process is not None:
             self._process.release()
         self._process = None
+        self._on_exit()
 
     async def kill(self) -> None:
         process, self._process, child = self._process, None, self._child

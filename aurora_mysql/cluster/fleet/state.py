@@ -14,6 +14,7 @@ from aurora_mysql.cluster.fleet.election import ElectionView, Writer
 from aurora_mysql.cluster.fleet.etcd_monitor import EtcdMonitor
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
+from aurora_mysql.cluster.fleet.report_feed import MAX_HOLD_S, ReportFeed
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, Report
 from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError, TermStore
 from aurora_mysql.cluster.members.group import InstanceGroup
@@ -30,12 +31,15 @@ from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.formats import READABLE_FORMATS
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
 _CLAIM_FILE = "claim.json"
-_DISK_CHECK_INTERVAL_S = 1.0
-_PROCESS_CHECK_INTERVAL_S = 1.0
+_CHECK_INTERVAL_S = 1.0
+#: The processes are listed this often even if none has registered, since one may have been killed.
+_PROCESS_LIST_INTERVAL_S = 10.0
 
 
 def read_claim(node_dir: NodeDirectory) -> LeaderTerm:
@@ -56,6 +60,7 @@ class FleetState:
         is_changing_writer: this machine is promoting an instance or handing over the writer role.
         pending_roster: the roster of a recreated volume, until this machine has switched to it.
         is_removed: this machine was removed from the cluster.
+        changed: set when a machine's report has changed, or a sidecar has exited.
     """
 
     def __init__(self, group: InstanceGroup) -> None:
@@ -72,7 +77,11 @@ class FleetState:
         self._claim_path = self.node_dir.directory / _CLAIM_FILE
         self.claim = read_claim(self.node_dir)
         self._claimed_s, self._vacant_since_s = time.monotonic(), math.inf
-        self.etcd = EtcdMonitor(group.config, self._directory, self.node_dir, group.state.cluster_id, self.view)
+        self.changed = asyncio.Event()
+        self.feed = ReportFeed(self._report_to_peers, self.note_change)
+        self.etcd = EtcdMonitor(
+            group.config, self._directory, self.node_dir, group.state.cluster_id, self.view, self.note_change
+        )
         self._term_store: tuple[tuple[int, int], TermStore] | None = None
         self._copy_locations: tuple[LayoutDocument, ...] = ()
         self._problems = ProblemLog(log)
@@ -80,33 +89,43 @@ class FleetState:
         self._has_space = True
         self._processes: tuple[ProcessStatus, ...] = ()
         self._readable_formats: tuple[str, ...] = ()
+        self._listed_mtime_ns = 0
+        self._list_due_s = 0.0
         self._last_check_s = self._awake_since_s = time.monotonic()
 
-    async def watch_disk_space(self) -> None:
-        """Keep the report's `has_room` up to date, until cancelled."""
-        while True:
-            try:
-                self._has_space = await asyncio.to_thread(has_free_space, self._directory.root)
-            except OSError as error:
-                self._has_space = False
-                self._problems.report(
-                    "disk", logging.WARNING, "failed to check free space in the data directory: %s", error
-                )
-            await asyncio.sleep(_DISK_CHECK_INTERVAL_S)
+    def note_change(self) -> None:
+        self.changed.set()
+        self._group.changed.set()
 
-    async def watch_processes(self) -> None:
-        """Keep the report's `processes` and `readable_formats` up to date, until cancelled."""
+    async def watch_machine(self) -> None:
+        """Keep the report's `has_room`, `processes` and `readable_formats` up to date, until cancelled."""
         while True:
-            try:
-                await asyncio.to_thread(self._read_processes)
-            except (OSError, StorageError) as error:
-                self._readable_formats = ()
-                self._problems.report("processes", logging.WARNING, "failed to list the processes: %s", error)
-            await asyncio.sleep(_PROCESS_CHECK_INTERVAL_S)
+            await asyncio.to_thread(self._inspect_machine)
+            await sleep_aligned(_CHECK_INTERVAL_S)
 
-    def _read_processes(self) -> None:
-        self._processes = tuple(list_process_statuses(self._directory))
-        self._readable_formats = tuple(find_readable(self._directory))
+    def _inspect_machine(self) -> None:
+        try:
+            self._has_space = has_free_space(self._directory.root)
+        except OSError as error:
+            self._has_space = False
+            self._problems.report(
+                "disk", logging.WARNING, "failed to check free space in the data directory: %s", error
+            )
+        try:
+            self._read_processes_if_due()
+        except (OSError, StorageError) as error:
+            self._readable_formats = ()
+            self._list_due_s = 0.0
+            self._problems.report("processes", logging.WARNING, "failed to list the processes: %s", error)
+
+    def _read_processes_if_due(self) -> None:
+        mtime_ns = self._directory.run.stat().st_mtime_ns
+        is_upgrading = self._group.state.formats.active != READABLE_FORMATS
+        if is_upgrading or mtime_ns != self._listed_mtime_ns or time.monotonic() >= self._list_due_s:
+            self._processes = tuple(list_process_statuses(self._directory))
+            self._readable_formats = tuple(find_readable(self._directory))
+            self._listed_mtime_ns = mtime_ns
+            self._list_due_s = time.monotonic() + _PROCESS_LIST_INTERVAL_S
 
     def list_other_formats(self) -> list[MachineFormats]:
         """Return the formats of every other machine. One with another roster may know a machine that has joined."""
@@ -124,7 +143,7 @@ class FleetState:
                 self.peers.pop(name).close()
         for name in others.keys() - self.peers.keys():
             self.peers[name] = Peer(
-                self.node_dir, others[name], self._directory.token(), self._on_peer_report, self._silence_s
+                self.node_dir, others[name], self._directory.token(), self._on_peer_change, self._silence_s
             )
             self._peer_certificates[name] = others[name].certificate
 
@@ -132,13 +151,26 @@ class FleetState:
 
     def has_polled_peers(self) -> bool:
         """Return True if a missing report means failure. After a start or a pause, peers first need time to respond."""
-        now_s = time.monotonic()
-        if now_s - self._last_check_s > self._silence_s:
-            self._awake_since_s = now_s
-        self._last_check_s = now_s
+        self._detect_pause()
         others = len(self.node_dir.roster.machines) - 1
         reachable_count = sum(peer.report is not None for peer in self.peers.values())
-        return reachable_count == others or now_s - self._awake_since_s > self._silence_s
+        return reachable_count == others or time.monotonic() - self._awake_since_s > self._silence_s
+
+    def _detect_pause(self) -> None:
+        """Notice a pause of this process that may have let a report expire, which was already up to MAX_HOLD_S old."""
+        now_s = time.monotonic()
+        if now_s - self._last_check_s > self._silence_s - MAX_HOLD_S:
+            self._awake_since_s = now_s
+        self._last_check_s = now_s
+
+    @property
+    def may_fail_over(self) -> bool:
+        """True if there is no writer, or a machine is late with its report."""
+        return self.writer is None or any(peer.is_late for peer in self.peers.values())
+
+    def _report_to_peers(self) -> Report:
+        self._detect_pause()  # nothing else runs often enough while the cluster is steady
+        return self.report()
 
     def report(self) -> Report:
         group = self._group
@@ -194,7 +226,7 @@ class FleetState:
         claim_age_s = time.monotonic() - self._claimed_s
         return ElectionView(self.node_dir.name, roster, reports, unheard_s, self.claim, claim_age_s, self._silence_s)
 
-    def _on_peer_report(self, roster: Roster | None) -> None:
+    def _on_peer_change(self, roster: Roster | None) -> None:
         own = self.node_dir.roster
         if roster is not None and roster.version > own.version:
             if roster.find_by_certificate(self.node_dir.own_machine.certificate) is None:
@@ -204,6 +236,12 @@ class FleetState:
                 self.pending_roster = roster
             else:
                 self.node_dir.save(self.node_dir.name, roster)
+                self.feed.publish_soon()
+        self.apply_reports()
+        self.note_change()
+
+    def apply_reports(self) -> None:
+        """Adopt the term, the epoch, the writer and the quarantines that the machines report."""
         view = self.view()
         for report in view.reports.values():
             self.record_claim(report.claim)
@@ -212,6 +250,8 @@ class FleetState:
         before, self.writer = self.writer, election.current_writer(view, self.writer)
         if self.writer != before:
             self._group.wake()
+        for machine in view.roster.machines:
+            self.locator.socket_link(machine.name).set_urgent(self.may_fail_over)
         if self.writer is not None and self.writer.machine != view.own and self.writer.machine in view.reports:
             self._save_location_hints(view.reports[self.writer.machine].places)
 
@@ -227,6 +267,7 @@ class FleetState:
     def record_claim(self, claim: LeaderTerm) -> None:
         if claim > self.claim:
             self.claim, self._claimed_s = claim, time.monotonic()
+            self.feed.publish_soon()
             try:
                 write_durably(self._claim_path, json.dumps([claim.term, claim.machine]).encode())
             except OSError as error:

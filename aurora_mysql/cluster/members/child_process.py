@@ -7,6 +7,7 @@ import contextlib
 import os
 import signal
 import time
+from collections.abc import Callable
 
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.failover import Activity
@@ -28,6 +29,7 @@ class InstanceProcess:
         self.pid = pid
         self.started_s = time.monotonic()
         self.exited = asyncio.Event()
+        self.on_exit: Callable[[], None] = lambda: None
         self._forks = forks
         self._pidfd: int | None = None
         try:
@@ -110,6 +112,7 @@ class InstanceProcess:
         os.close(self._pidfd)
         self._pidfd = None
         self.exited.set()
+        self.on_exit()
 
     async def exit_code(self) -> int | None:
         """Return the exit code of the exited process, or None if it was adopted."""
@@ -132,8 +135,8 @@ class InstanceProcess:
 def _read_stat(path: str) -> tuple[str, float] | None:
     """Return the state letter and CPU seconds of a process or thread, or None if it has exited."""
     try:
-        with open(path) as file:
-            fields = file.read().rpartition(")")[2].split()
+        with open(path, "rb", buffering=0) as file:
+            fields = file.read().rpartition(b")")[2].decode().split()
     except (FileNotFoundError, ProcessLookupError):
         return None
     return fields[0], (int(fields[11]) + int(fields[12])) / _TICKS_PER_S

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -93,8 +94,9 @@ class HangDetector:
     - An instance that sends heartbeats is stalled after its event loop has been blocked and idle for `stall_s`.
     - An event loop that has not ticked for `busy_s` is considered endless, even if it is working.
 
-    Missing heartbeats count only while the detector itself runs. After a gap between checks the timer restarts;
-    otherwise a supervisor that was paused would kill a healthy writer.
+    Missing heartbeats count only while the detector itself runs. A timer that has expired during a gap between checks
+    restarts; otherwise a supervisor that was paused would kill a healthy writer. Checks must therefore begin at
+    :attr:`check_due_s`, and are needless before.
     """
 
     def __init__(self, *, hang_s: float, silence_s: float, stall_s: float, busy_s: float) -> None:
@@ -113,6 +115,15 @@ class HangDetector:
         """Record a heartbeat. `loop_age_s` is the time since the sender's event loop last ticked."""
         self._last_heartbeat_s = now_s
         self._loop_age_s = loop_age_s
+        if loop_age_s <= self._hang_s:
+            self._last_sample = None
+
+    @property
+    def check_due_s(self) -> float:
+        """The time from which :meth:`evaluate` must be called regularly, unless another heartbeat arrives."""
+        if self._last_heartbeat_s is None:
+            return -math.inf
+        return self._last_heartbeat_s + min(self._hang_s / 2, self._hang_s - self._loop_age_s)
 
     def is_responsive(self, now_s: float) -> bool:
         """Return True if the event loop ticked recently, so that a request would be answered."""
@@ -127,7 +138,9 @@ class HangDetector:
         if self._last_heartbeat_s is None:
             return "ok"
         if last_s is None or now_s - last_s > self._hang_s / 2:
-            self._last_heartbeat_s, self._last_sample = max(self._last_heartbeat_s, now_s), None
+            if now_s - self._last_heartbeat_s > self._hang_s:
+                self._last_heartbeat_s = now_s
+            self._last_sample = None
             return "ok"
         silent_s, since_tick_s = now_s - self._last_heartbeat_s, self._time_since_tick_s(now_s)
         if since_tick_s <= self._hang_s:

@@ -23,12 +23,14 @@ from aurora_mysql.errors import ConfigError
 
 log = logging.getLogger(__name__)
 
-#: The supervisor checks the instances at this interval, also while it waits for one of them.
+#: The supervisor checks the instances at this interval while anything is amiss, or it waits for one of them.
 TICK_S = 0.05
 MAX_CHECKPOINT_TIMEOUT_S = 86_400.0
 _START_TIMEOUT_S = 60.0
 #: At a cold start, the election waits this long for all instances, so that the best one wins.
 COLD_START_WAIT_S = 3.0
+#: These values of a heartbeat change all the time, and require no action.
+_NO_PROGRESS: Heartbeat = {"visible_lsn": 0, "applied_lsn": 0, "lag_ms": None, "loop_age_s": 0.0, "loop_is_at": ""}
 
 
 class InstanceGroup:
@@ -109,7 +111,10 @@ class InstanceGroup:
                 raise ControlError("the cluster is stopping")
             if self._is_suspended():
                 raise ControlError("the cluster is suspended: its key is unavailable")
-            yield
+            try:
+                yield
+            finally:
+                self.wake()
 
     def start_instances(self) -> None:
         self._had_writer, self._first_available_s = False, None
@@ -207,9 +212,9 @@ class InstanceGroup:
     def _on_heartbeat(self, heartbeat: Heartbeat) -> None:
         member = self.members.get(str(heartbeat.get("id")))
         if member is not None:
-            before = member.heartbeat.get("state"), member.is_serving
+            before = member.heartbeat | _NO_PROGRESS
             member.record_heartbeat(heartbeat)
-            if (member.heartbeat.get("state"), member.is_serving) != before:
+            if member.heartbeat | _NO_PROGRESS != before:
                 self.wake()
 
     def writer(self) -> InstanceHandle | None:

@@ -153,6 +153,11 @@ class InstanceHandle:
         return self._detector.evaluate(now_s, lambda: Activity() if self.process is None else self.process.activity())
 
     @property
+    def check_due_s(self) -> float:
+        """The monotonic time from which :meth:`check_health` must be called on every tick."""
+        return self._detector.check_due_s
+
+    @property
     def is_responsive(self) -> bool:
         """True if it is connected and its event loop ticked recently, so a request would be answered soon."""
         return self.control is not None and self._detector.is_responsive(time.monotonic())

@@ -46,8 +46,8 @@ class SupervisorRpc(Protocol):
     """The methods of every supervisor."""
 
     @method
-    def status(self) -> StatusDocument:
-        """Return the status of the whole cluster."""
+    def status(self, *, is_routine: bool = False) -> StatusDocument:
+        """Return the status of the whole cluster. A routine poll accepts recent results for backups and etcd."""
 
     @method
     def volume(self) -> VolumeDocument | None:

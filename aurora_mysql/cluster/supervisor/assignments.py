@@ -68,6 +68,7 @@ class EndpointAssigner:
             try:
                 if await self._await_while_responsive(member, member.control.call(InstanceRpc.assign(**assignment))):
                     member.assigned = assignment
+                    self._group.wake()
             except NoResponseError as error:
                 log.warning("%s did not respond to its endpoint assignment: %s; killing it", member.id, error)
                 if member.process is not None:

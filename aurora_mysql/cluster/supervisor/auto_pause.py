@@ -99,8 +99,9 @@ class AutoPause:
             self._requests -= 1
             self._timer.active_s = time.monotonic()
 
-    async def _report_status(self) -> StatusDocument:
-        document = await self._handle(SupervisorRpc.status()) if self._active.is_set() else self._document
+    async def _report_status(self, is_routine: bool = False) -> StatusDocument:
+        request = SupervisorRpc.status(is_routine=is_routine)
+        document = await self._handle(request) if self._active.is_set() else self._document
         is_shown = self._status["delay_s"] is not None or self._status["paused_s"]
         return {**document, AUTO_PAUSE: self._status} if is_shown else document
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import time
 from dataclasses import asdict
 from typing import NoReturn
 
@@ -33,6 +34,8 @@ from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 log = logging.getLogger(__name__)
 
 _CLAIM_TIMEOUT_S, _BUCKET_STATUS_TIMEOUT_S = 60.0, 3.0
+#: Finding the backup window reads every copy, so routine polls share a result for this long.
+_ROUTINE_BACKUP_AGE_S = 10.0
 _WRITER_METHODS = list_methods(WriterRpc)
 
 
@@ -46,6 +49,8 @@ class Requests:
         self._failed_move: FailedMove | None = None
         supervisor.managed.watch(FAILED_MOVE, lambda settings: setattr(self, "_failed_move", settings))
         self._bucket_read: asyncio.Future[BackupDocument | None] | None = None
+        self._backup: BackupDocument | None = None
+        self._backup_due_s = 0.0
         upgrade = RollingUpgrade(supervisor, self.status)
         self._handlers = Handlers(
             SupervisorRpc.status.bind(self.status),
@@ -161,7 +166,7 @@ class Requests:
             return None
         return await writer.control.call(InstanceRpc.volume_status(), timeout_s=5)
 
-    async def status(self) -> StatusDocument:
+    async def status(self, is_routine: bool = False) -> StatusDocument:
         """Return the document that `aurora-mysql status --json` prints."""
         supervisor, volume = self._supervisor, None
         with contextlib.suppress(ControlError):  # the instance states show the reason
@@ -176,12 +181,20 @@ class Requests:
             "instances": [{**m.status(), "zone": assign_zone(m.id)} for m in self._group.members.values()],
             "router": router,
             "volume": volume,
-            "backup": None if supervisor.suspended else await self._fetch_backup_status(volume),
+            "backup": None if supervisor.suspended else await self._find_backup_status(volume, is_routine),
             "encryption": {"enabled": False} if supervisor.key_monitor is None else supervisor.key_monitor.document(),
         }
         if self._failed_move is not None:
             document["bucket_move_error"] = self._failed_move["error"]
-        return document if supervisor.fleet is None else await supervisor.fleet.requests.merge_status(document)
+        if supervisor.fleet is None:
+            return document
+        return await supervisor.fleet.requests.merge_status(document, is_routine=is_routine)
+
+    async def _find_backup_status(self, volume: VolumeDocument | None, is_routine: bool) -> BackupDocument | None:
+        if not is_routine or self._backup is None or time.monotonic() >= self._backup_due_s:
+            self._backup = await self._fetch_backup_status(volume)
+            self._backup_due_s = time.monotonic() + _ROUTINE_BACKUP_AGE_S
+        return self._backup
 
     async def _fetch_backup_status(self, volume: VolumeDocument | None) -> BackupDocument | None:
         """Return the `backup` object, or None. A bucket that hangs takes one thread, and delays the status little."""

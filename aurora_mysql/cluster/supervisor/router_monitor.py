@@ -18,13 +18,15 @@ from aurora_mysql.cluster.state.data_dir import ROUTER
 from aurora_mysql.cluster.state.routing_port import choose_routing_port
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.routing.routes import Routes, RoutesDocument
+from aurora_mysql.util.timers import wait_aligned
 
 log = logging.getLogger(__name__)
 
-_CHECK_INTERVAL_S = 0.25
+_CHECK_INTERVAL_S = 1.0
+_STOPPED_CHECK_INTERVAL_S = 0.25
 #: A router found stopped in this many consecutive checks is replaced. Unlike a timer, this tolerates a paused
 #: supervisor.
-_MAX_STOPPED_CHECKS = 8
+_MAX_STOPPED_CHECKS = 6
 _KILL_TIMEOUT_S = 2.0
 
 
@@ -45,6 +47,7 @@ class RouterMonitor:
         self._routes: Routes | None = None
         self._applied: Routes | None = None
         self._routes_changed = asyncio.Event()
+        self._check_due = asyncio.Event()
         self.exits = 0
         self.failures = FailureHistory(group.directory.log(ROUTER))
 
@@ -93,6 +96,7 @@ class RouterMonitor:
     def replace(self) -> None:
         """Start a new router. It retires the running one, which keeps its clients until they disconnect."""
         self._should_replace = True
+        self._check_due.set()
 
     def release(self) -> None:
         """Stop watching the router, and leave it running for the next supervisor."""
@@ -158,16 +162,14 @@ class RouterMonitor:
     async def _watch(self, process: InstanceProcess) -> None:
         """Return when the process has exited, was killed because a signal had stopped it, or is to be replaced."""
         stopped_checks = 0
+        process.on_exit = self._check_due.set
         while not (process.exited.is_set() or self._should_replace):
             stopped_checks = stopped_checks + 1 if process.is_stopped() else 0
             if stopped_checks > _MAX_STOPPED_CHECKS:
                 log.warning("the router (pid %d) is stopped; killing it", process.pid)
                 await _kill(process)
                 return
-            self.publish_routes()  # other machines' readers change without an event
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_CHECK_INTERVAL_S):
-                    await process.exited.wait()
+            await wait_aligned(self._check_due, _STOPPED_CHECK_INTERVAL_S if stopped_checks else _CHECK_INTERVAL_S)
 
 
 async def _kill(process: InstanceProcess) -> None:

@@ -1,9 +1,8 @@
 """The supervisor keeps one process per instance running, and exactly one of them the writer.
 
-Events (an exit, a request) and a 50 ms tick trigger :meth:`Supervisor._reconcile`, which kills hung instances, elects a
-writer if there is none, and assigns endpoints. Instances keep serving without a supervisor; a new one adopts them.
-
-While the cluster is settled, most ticks only check that the instances respond.
+Events (an exit, a request, a changed report) trigger :meth:`Supervisor._reconcile`, which kills hung instances, elects
+a writer if there is none, and assigns endpoints. It also runs every 50 ms while anything is amiss, and otherwise once a
+second. Instances keep serving without a supervisor; a new one adopts them.
 """
 
 from __future__ import annotations
@@ -48,14 +47,15 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.network.listeners import adopt_socket
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.timers import wait_aligned
 
 log = logging.getLogger(__name__)
 
 #: The time that a process gets to dump its stacks before it is killed.
 _STACK_DUMP_S = 0.5
 INSTANCE_MODULE = "aurora_mysql.cluster.instance_main"
-#: A settled cluster is reconciled after this many ticks without an event.
-_SETTLED_TICKS = 5
+#: Without an event, a steady cluster is reconciled this often, for the work that is due at a time.
+_STEADY_INTERVAL_S = 1.0
 
 
 class Supervisor:
@@ -83,7 +83,7 @@ class Supervisor:
             state,
             root,
             self._forks,
-            on_change=self._publish_routes,
+            on_change=self._publish_changes,
             list_peers=self._list_peers,
             is_suspended=lambda: self.suspended,
         )
@@ -110,8 +110,10 @@ class Supervisor:
         self.backup_settings: BackupWindows | None = None
         self.managed.watch(BACKUP, partial(setattr, self, "backup_settings"))
 
-    def _publish_routes(self) -> None:
+    def _publish_changes(self) -> None:
         self.router.publish_routes()
+        if self.fleet is not None:
+            self.fleet.state.feed.publish_soon()
 
     def _list_peers(self) -> list[PeerAddress]:
         return self.endpoints.list_peers()
@@ -159,7 +161,7 @@ class Supervisor:
             while not stopped.done() and not (self.fleet is not None and self.fleet.state.is_removed):
                 async with self.group.lock:
                     is_complete = await self._reconcile()
-                await self._wait_for_event(_SETTLED_TICKS if is_complete and self.ready.is_set() else 1)
+                await self._wait_for_event(is_steady=is_complete and self._is_steady())
                 if self.group.failure:
                     stopped.cancel()
                     raise ControlError(self.group.failure)
@@ -227,7 +229,7 @@ class Supervisor:
 
     def join_fleet(self) -> None:
         """Switch to multi-machine mode."""
-        self.fleet = Fleet(self.group, self.managed, self.roles.make_writer)
+        self.fleet = Fleet(self.group, self.managed, self.roles.make_writer, self.router.publish_routes)
 
     def _list_scalable_readers(self) -> list[str] | None:
         """Return the ids of all machines' readers, or None if this supervisor must not change them now."""
@@ -242,28 +244,36 @@ class Supervisor:
 
     # -- reconciling --------------------------------------------------------------------------------------------
 
-    async def _wait_for_event(self, max_ticks: int) -> None:
-        """Wait for an event, for a tick at which the cluster needs attention, or for `max_ticks`."""
-        loop = asyncio.get_running_loop()
-        timer: asyncio.TimerHandle
+    def _is_steady(self) -> bool:
+        return self.ready.is_set() and (self.fleet is None or self.fleet.is_steady)
 
-        def tick(number: int) -> None:
+    async def _wait_for_event(self, *, is_steady: bool) -> None:
+        """Wait for an event, for a late heartbeat, or for the next regular pass."""
+        group = self.group
+        loop = asyncio.get_running_loop()
+        timer: asyncio.TimerHandle | None = None
+
+        def watch_heartbeats() -> bool:
+            """Return False if a heartbeat is late. Otherwise check again when the next one would be."""
             nonlocal timer
             now_s = time.monotonic()
-            # A gap between its checks would restart a hang detector.
-            healthy = (m.is_responsive and m.check_health(now_s) == "ok" for m in self.group.members.values())
-            if number < max_ticks and self.is_settled and all(healthy):
-                timer = loop.call_later(TICK_S, tick, number + 1)
-            else:
-                self.group.changed.set()
+            due_s = min((m.check_due_s for m in group.members.values()), default=now_s + _STEADY_INTERVAL_S)
+            if due_s > now_s:
+                timer = loop.call_later(due_s - now_s, check_heartbeats)
+            return due_s > now_s
 
-        timer = loop.call_later(TICK_S, tick, 1)
+        def check_heartbeats() -> None:
+            if not watch_heartbeats():
+                group.changed.set()
+
+        interval_s = TICK_S
+        if is_steady and watch_heartbeats():
+            interval_s = min(max(group.config.checkpoint_interval_s / 4, TICK_S), _STEADY_INTERVAL_S)
         try:
-            await self.group.changed.wait()
+            await wait_aligned(group.changed, interval_s)
         finally:
-            timer.cancel()
-        self.group.changed.clear()
-        await asyncio.sleep(0)  # waiting for an event that is already set lets no other task run
+            if timer is not None:
+                timer.cancel()
 
     async def _reconcile(self) -> bool:
         """Return True if there is a writer, and all instances serve their endpoints."""

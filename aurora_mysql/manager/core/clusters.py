@@ -48,9 +48,9 @@ class ClusterRef:
         # A deleted instance's id may be another instance's name by now.
         return name or (f"{process_id}.deleted" if process_id in self.process_ids else process_id)
 
-    async def fetch_status(self, timeout_s: float = 10.0) -> StatusDocument:
+    async def fetch_status(self, timeout_s: float = 10.0, *, is_routine: bool = False) -> StatusDocument:
         """Return the supervisor's status, with the instances' names in place of their ids. Raises ControlError."""
-        status = await self.call("supervisor", SupervisorRpc.status(), timeout_s=timeout_s)
+        status = await self.call("supervisor", SupervisorRpc.status(is_routine=is_routine), timeout_s=timeout_s)
         if not self.process_ids:
             return status
         status["instances"] = [one | {"id": self.get_instance_name(one["id"])} for one in status["instances"]]

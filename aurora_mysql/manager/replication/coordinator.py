@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
@@ -25,12 +26,15 @@ from aurora_mysql.manager.core.replica_state import Ballot, ReplicaFields, Repli
 from aurora_mysql.manager.replication.leader import Leader
 from aurora_mysql.manager.replication.peers import PeerServer, call_peer
 from aurora_mysql.network.node_directory import NodeDirectory
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
 _CHECK_INTERVAL_S = 0.5
 #: The leader compares the replicas' versions after this many checks.
 _CHECKS_PER_COMPARISON = 4
+#: Each comparison costs TLS handshakes, so replicas that have agreed are asked again only after a change, or this late.
+_AGREED_INTERVAL_S = 10.0
 _REPLICA_TIMEOUT_S, _MACHINE_REQUEST_TIMEOUT_S, _FORWARD_TIMEOUT_S = 4.0, 10.0, 60.0
 #: The second request adds the caller's connection to the arguments of the first, which is all that older managers know.
 _INVOKE, _INVOKE_FROM = "invoke", "invoke_from"
@@ -61,6 +65,9 @@ class Coordinator:
         self._leader = Leader(self)
         self._leading: asyncio.Future[None] | None = None
         self._leader_machine = ""
+        #: The versions of the state and of the roster at the last comparison in which all replicas agreed.
+        self._agreed: object = None
+        self._agreed_until_s = 0.0
 
     @property
     def is_replicated(self) -> bool:
@@ -72,7 +79,7 @@ class Coordinator:
             if not self.is_replicated:
                 self._start_leading()
             while not self.is_replicated:
-                await asyncio.sleep(_CHECK_INTERVAL_S)
+                await sleep_aligned(_CHECK_INTERVAL_S)
             self.begin_replication()
             server = PeerServer(self._handle, self._home.token())
             self._home.register_process(MANAGER_PEERS, await server.start())
@@ -95,7 +102,7 @@ class Coordinator:
             for _ in range(_CHECKS_PER_COMPARISON):
                 self._leader_machine = read_claim(self._node_dir).machine
                 await self._adjust_role()
-                await asyncio.sleep(_CHECK_INTERVAL_S)
+                await sleep_aligned(_CHECK_INTERVAL_S)
             await self._compare_replicas()
 
     async def _adjust_role(self) -> None:
@@ -123,16 +130,22 @@ class Coordinator:
     async def _compare_replicas(self) -> None:
         """Update the replicas that have missed a change, or have just joined."""
 
-        async def is_different(machine: str, state: ReplicaState) -> bool:
+        async def is_different(machine: str, state: ReplicaState) -> bool | None:
             try:
                 promised, revision = await self._call(machine, _VERSION, None)
             except OSError:
-                return False
+                return None
             return (Ballot(*promised), revision) != state.version
 
         if (state := self._leader.state) is not None:
+            versions = state.version, self._node_dir.roster.version
+            if versions == self._agreed and time.monotonic() < self._agreed_until_s:
+                return
             others = [machine for machine in self.list_machines() if machine != self.own]
             differs = await asyncio.gather(*(is_different(machine, state) for machine in others))
+            if all(flag is False for flag in differs):
+                self._agreed = versions
+                self._agreed_until_s = time.monotonic() + _AGREED_INTERVAL_S
             await self._leader.refresh([machine for machine, flag in zip(others, differs, strict=True) if flag])
 
     # -- requests to other managers -------------------------------------------------------------------------------

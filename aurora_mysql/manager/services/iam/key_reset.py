@@ -7,10 +7,11 @@ import logging
 
 from aurora_mysql.manager.core.administrator import ADMINISTRATOR, reset_administrator
 from aurora_mysql.manager.core.context import Manager, Service
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
-_CHECK_INTERVAL_S = 0.5
+_CHECK_INTERVAL_S = 1.0
 
 
 async def serve_requests(manager: Manager) -> None:
@@ -20,7 +21,7 @@ async def serve_requests(manager: Manager) -> None:
             await reset_administrator(manager)
             log.warning("the access keys and policies of the IAM user %s have been reset", ADMINISTRATOR)
             await asyncio.to_thread(path.unlink, missing_ok=True)
-        await asyncio.sleep(_CHECK_INTERVAL_S)
+        await sleep_aligned(_CHECK_INTERVAL_S)
 
 
 SERVICE = Service("iam", tasks=[serve_requests])

@@ -23,10 +23,10 @@ class Observer:
         #: By resource id.
         self._last: dict[str, StatusDocument] = {}
 
-    async def fetch(self, cluster: ClusterRef) -> StatusDocument | None:
+    async def fetch(self, cluster: ClusterRef, *, is_routine: bool = False) -> StatusDocument | None:
         """Return the current status, or None if the supervisor doesn't answer."""
         try:
-            status = await cluster.fetch_status(_TIMEOUT_S)
+            status = await cluster.fetch_status(_TIMEOUT_S, is_routine=is_routine)
         except (ControlError, OSError) as error:
             log.debug("cluster %s has no status: %s", cluster.identifier, error)
             if not isinstance(error, NoResponseError):

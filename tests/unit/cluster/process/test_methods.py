@@ -36,14 +36,16 @@ WIRE_NAMES = {
         reset_administrator() set_password(user,password)
         upgrade_engine(major_version) log_position(with_counters)
         pause_events(duration_s,wait_s) assigned_globals() raise_counters(counters)""",
-    SupervisorRpc: """status() volume() measure(local) load(selection,local) routes(pid,applied) failover(target)
+    SupervisorRpc: """status(is_routine) volume() measure(local) load(selection,local) routes(pid,applied)
+        failover(target)
         claim_bucket(backend,local) instance_add(id,host,port,tier) instance_remove(id,only_reader) instance_reboot(id)
         instance_modify(id,tier) reader_add() reader_remove(id)
         run_sql(sql,instance,params,max_rows,database,account,variables) upgrade(prefix) upgrade_plan() renew(name)
         found(address,name,zone,region)""",
     MachinesRpc: """machines() invite(valid_s) revoke(digest) machine_remove(name) region_switch(region)
         region_promote(passed_on)""",
-    PeerRpc: "report(version) checkpoint(needs_proof) take_over(instance,after) keep_password(text) join(request)",
+    PeerRpc: """report(version,revision) checkpoint(needs_proof) take_over(instance,after) keep_password(text)
+        join(request)""",
 }
 
 

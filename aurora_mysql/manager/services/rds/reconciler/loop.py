@@ -50,6 +50,8 @@ class ClusterReconciler:
         self._manager, self._identifier, self._resource_id = manager, identifier, resource_id
         self._launcher = Launcher()
         self._failures: dict[Step, _Failure] = {}
+        #: The last pass found nothing to do, and no record has changed since.
+        self._is_routine = False
 
     async def run(self) -> None:
         """Return when the cluster has been deleted."""
@@ -62,6 +64,7 @@ class ClusterReconciler:
                     revision, self._identifier = manager.store.revision, cluster.identifier
                     delay_s = await self._run_pass(cluster)
                 await manager.store.wait_for_change(revision, delay_s)
+                self._is_routine = delay_s == _IDLE_INTERVAL_S and manager.store.revision == revision
             except (AuroraError, OSError) as error:
                 log.warning("cluster %s: %s", self._identifier, error)
                 await asyncio.sleep(_IDLE_INTERVAL_S)
@@ -113,7 +116,8 @@ class ClusterReconciler:
                 is_outdated=is_stale,
                 start_failure=failure,
             )
-        return Observation(True, True, await self._manager.get_component(Observer).fetch(cluster), is_stale, failure)
+        status = await self._manager.get_component(Observer).fetch(cluster, is_routine=self._is_routine)
+        return Observation(True, True, status, is_stale, failure)
 
     async def _note_failure(self, step: Step, error: Exception) -> None:
         now_s = time.monotonic()
