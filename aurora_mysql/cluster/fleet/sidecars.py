@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 STORAGE, GATEWAY, ETCD = SIDECARS = ("machine.storage", "machine.gateway", "machine.etcd")
 #: A process found stopped in this many consecutive checks is replaced. Unlike a timer, this tolerates a paused
 #: supervisor.
-_MAX_STOPPED_CHECKS = 17
+_MAX_STOPPED_CHECKS = 20
 _KILL_TIMEOUT_S = 2.0
 
 

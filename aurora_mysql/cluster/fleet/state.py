@@ -84,6 +84,7 @@ class FleetState:
         )
         self._term_store: tuple[tuple[int, int], TermStore] | None = None
         self._copy_locations: tuple[LayoutDocument, ...] = ()
+        self._quarantine_dir = quarantine.get_directory(self._directory.run)
         self._problems = ProblemLog(log)
         self.is_removed = False
         self._has_space = True
@@ -202,7 +203,7 @@ class FleetState:
 
     def _list_quarantined(self) -> tuple[str, ...]:
         try:
-            return quarantine.list_names(quarantine.get_directory(self._directory.run))
+            return quarantine.list_names(self._quarantine_dir)
         except OSError as error:
             self._problems.report(
                 "quarantine", logging.WARNING, "failed to list the statements in quarantine: %s", error
@@ -211,7 +212,7 @@ class FleetState:
 
     def _copy_quarantined(self, report: Report) -> None:
         try:
-            quarantine.add_names(quarantine.get_directory(self._directory.run), report.quarantined)
+            quarantine.add_names(self._quarantine_dir, report.quarantined)
         except OSError as error:
             self._problems.report("quarantine", logging.WARNING, "failed to put a statement in quarantine: %s", error)
 

@@ -47,7 +47,7 @@ class SupervisorRpc(Protocol):
 
     @method
     def status(self, *, is_routine: bool = False) -> StatusDocument:
-        """Return the status of the whole cluster. A routine poll accepts recent results for backups and etcd."""
+        """Return the whole cluster's status. A routine poll accepts recent results for backups, the router and etcd."""
 
     @method
     def volume(self) -> VolumeDocument | None:

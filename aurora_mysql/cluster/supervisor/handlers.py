@@ -16,7 +16,7 @@ from aurora_mysql.cluster.process.measurement import Measurement
 from aurora_mysql.cluster.process.methods import R, Request, list_methods
 from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status import list_endpoints
-from aurora_mysql.cluster.process.status_document import StatusDocument, VolumeDocument
+from aurora_mysql.cluster.process.status_document import RouterStatus, StatusDocument, VolumeDocument
 from aurora_mysql.cluster.process.supervisor_rpc import FailoverResult, MachinesRpc, SelectionFields, SupervisorRpc
 from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.config_checks import check_backup_bucket
@@ -34,8 +34,8 @@ from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 log = logging.getLogger(__name__)
 
 _CLAIM_TIMEOUT_S, _BUCKET_STATUS_TIMEOUT_S = 60.0, 3.0
-#: Finding the backup window reads every copy, so routine polls share a result for this long.
-_ROUTINE_BACKUP_AGE_S = 10.0
+#: Routine polls reuse the backup window, which takes reads of every copy, and the router's counters for this long.
+_ROUTINE_AGE_S = 30.0
 _WRITER_METHODS = list_methods(WriterRpc)
 
 
@@ -50,7 +50,8 @@ class Requests:
         supervisor.managed.watch(FAILED_MOVE, lambda settings: setattr(self, "_failed_move", settings))
         self._bucket_read: asyncio.Future[BackupDocument | None] | None = None
         self._backup: BackupDocument | None = None
-        self._backup_due_s = 0.0
+        self._router: RouterStatus | None = None
+        self._refresh_due_s = 0.0
         upgrade = RollingUpgrade(supervisor, self.status)
         self._handlers = Handlers(
             SupervisorRpc.status.bind(self.status),
@@ -171,7 +172,11 @@ class Requests:
         supervisor, volume = self._supervisor, None
         with contextlib.suppress(ControlError):  # the instance states show the reason
             volume = await self.handle(SupervisorRpc.volume())
-        router = await fetch_router_status(supervisor.directory) if self._group.state.routing_port else None
+        is_due = not is_routine or time.monotonic() >= self._refresh_due_s
+        if is_due:
+            self._refresh_due_s = time.monotonic() + _ROUTINE_AGE_S
+        if self._group.state.routing_port and (is_due or self._router is None or self._router["state"] != "available"):
+            self._router = await fetch_router_status(supervisor.directory)
         metrics_ports = {
             m.id: m.heartbeat["metrics_port"] for m in self._group.members.values() if "metrics_port" in m.heartbeat
         }
@@ -179,9 +184,9 @@ class Requests:
             "supervisor": True,
             "endpoints": list_endpoints(self._group.config, self._group.state, metrics_ports),
             "instances": [{**m.status(), "zone": assign_zone(m.id)} for m in self._group.members.values()],
-            "router": router,
+            "router": self._router,
             "volume": volume,
-            "backup": None if supervisor.suspended else await self._find_backup_status(volume, is_routine),
+            "backup": None if supervisor.suspended else await self._find_backup_status(volume, is_due),
             "encryption": {"enabled": False} if supervisor.key_monitor is None else supervisor.key_monitor.document(),
         }
         if self._failed_move is not None:
@@ -190,10 +195,9 @@ class Requests:
             return document
         return await supervisor.fleet.requests.merge_status(document, is_routine=is_routine)
 
-    async def _find_backup_status(self, volume: VolumeDocument | None, is_routine: bool) -> BackupDocument | None:
-        if not is_routine or self._backup is None or time.monotonic() >= self._backup_due_s:
+    async def _find_backup_status(self, volume: VolumeDocument | None, is_due: bool) -> BackupDocument | None:
+        if is_due or self._backup is None:
             self._backup = await self._fetch_backup_status(volume)
-            self._backup_due_s = time.monotonic() + _ROUTINE_BACKUP_AGE_S
         return self._backup
 
     async def _fetch_backup_status(self, volume: VolumeDocument | None) -> BackupDocument | None:

@@ -10,6 +10,8 @@ import asyncio
 import contextlib
 import os
 
+from aurora_mysql.util.timers import sleep_aligned
+
 #: Code that started a child collects its exit status sooner than this, and must not lose it to the reaper.
 _GRACE_S = 1.0
 
@@ -18,7 +20,7 @@ async def reap_orphans() -> None:
     """Reap every child that stays a zombie for the grace period, until cancelled."""
     while True:
         pid = _find_zombie()
-        await asyncio.sleep(_GRACE_S)
+        await (sleep_aligned if pid is None else asyncio.sleep)(_GRACE_S)
         if pid is not None and pid == _find_zombie():
             with contextlib.suppress(ChildProcessError):  # another thread has just collected it
                 os.waitpid(pid, os.WNOHANG)

@@ -26,7 +26,7 @@ _CHECK_INTERVAL_S = 1.0
 _STOPPED_CHECK_INTERVAL_S = 0.25
 #: A router found stopped in this many consecutive checks is replaced. Unlike a timer, this tolerates a paused
 #: supervisor.
-_MAX_STOPPED_CHECKS = 6
+_MAX_STOPPED_CHECKS = 8
 _KILL_TIMEOUT_S = 2.0
 
 

@@ -15,6 +15,7 @@ from aurora_mysql.cluster.state.manager_dir import MANAGER, MANAGER_PEERS
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +63,7 @@ class SettingsPublisher:
     async def keep_publishing(self) -> None:
         """Repeat failed writes, and serve clusters whose directory has appeared since the last change."""
         while True:
-            await asyncio.sleep(_RETRY_S)
+            await sleep_aligned(_RETRY_S)
             await self.publish_all(retry=True)
 
     async def publish(self, identifier: str) -> None:

@@ -41,7 +41,7 @@ async def sync_home(manager: Manager) -> None:
                 adopt_guards(document, _add_cluster(manager, document, _read_config(manager), home.load()), guards)
     revision = manager.store.revision
     cluster = next(cluster for cluster in manager.clusters.values() if cluster.is_home)
-    if (status := await manager.get_component(Observer).fetch(cluster)) is None:
+    if (status := await manager.get_component(Observer).fetch(cluster, is_routine=True)) is None:
         return
     async with manager.store.change() as document:
         # After another change, the status may predate an instance that the API has added or removed.

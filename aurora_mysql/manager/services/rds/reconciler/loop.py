@@ -24,6 +24,7 @@ from aurora_mysql.manager.services.rds.reconciler.plan import Observation, Step,
 from aurora_mysql.manager.services.rds.reconciler.steps import StepRunner
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
 from aurora_mysql.manager.services.rds.renames import NameLocks
+from aurora_mysql.util.timers import compute_aligned_delay_s, sleep_aligned
 
 log = logging.getLogger(__name__)
 
@@ -63,8 +64,9 @@ class ClusterReconciler:
                         break
                     revision, self._identifier = manager.store.revision, cluster.identifier
                     delay_s = await self._run_pass(cluster)
-                await manager.store.wait_for_change(revision, delay_s)
-                self._is_routine = delay_s == _IDLE_INTERVAL_S and manager.store.revision == revision
+                is_idle = delay_s == _IDLE_INTERVAL_S
+                await manager.store.wait_for_change(revision, compute_aligned_delay_s(delay_s) if is_idle else delay_s)
+                self._is_routine = is_idle and manager.store.revision == revision
             except (AuroraError, OSError) as error:
                 log.warning("cluster %s: %s", self._identifier, error)
                 await asyncio.sleep(_IDLE_INTERVAL_S)
@@ -142,7 +144,7 @@ async def reconcile_clusters(manager: Manager) -> None:
                 if cluster.resource_id not in tasks:
                     reconciler = ClusterReconciler(manager, cluster.identifier, cluster.resource_id)
                     tasks[cluster.resource_id] = asyncio.create_task(reconciler.run())
-            await manager.store.wait_for_change(revision, _IDLE_INTERVAL_S)
+            await manager.store.wait_for_change(revision, compute_aligned_delay_s(_IDLE_INTERVAL_S))
     finally:
         for task in tasks.values():
             task.cancel()
@@ -153,7 +155,7 @@ async def follow_home(manager: Manager) -> None:
     synced: object | None = None
     due_s = 0.0
     while True:
-        await asyncio.sleep(_IDLE_INTERVAL_S)
+        await sleep_aligned(_IDLE_INTERVAL_S)
         summary = summarize_home(manager)
         if summary is not None and summary == synced and time.monotonic() < due_s:
             continue

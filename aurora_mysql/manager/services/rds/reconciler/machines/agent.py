@@ -29,6 +29,7 @@ from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PAR
 from aurora_mysql.manager.services.rds.records import find_by_resource_id, get_process_id, list_instances
 from aurora_mysql.manager.tables.clusters import ClusterRecord, InstanceRecord
 from aurora_mysql.network.node_directory import NodeDirectory
+from aurora_mysql.util.timers import compute_aligned_delay_s
 
 log = logging.getLogger(__name__)
 
@@ -74,7 +75,7 @@ class Agent:
                 deleted = (path.name for path in manager.directory.clusters.iterdir() if path.name in document[DELETED])
                 for resource_id in {*spanning, *deleted} - passes.keys():
                     passes[resource_id] = asyncio.create_task(self._try_pass(resource_id))
-                await manager.store.wait_for_change(revision, _INTERVAL_S)
+                await manager.store.wait_for_change(revision, compute_aligned_delay_s(_INTERVAL_S))
         finally:
             for task in passes.values():
                 task.cancel()
