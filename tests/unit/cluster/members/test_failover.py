@@ -89,6 +89,16 @@ def test_paused_detector_restarts_its_timer() -> None:
     assert judge.evaluate(10.4, is_stopped) == "ok"
 
 
+def test_checks_that_begin_with_a_late_heartbeat_lose_no_time() -> None:
+    judge = detector()
+    judge.evaluate(0.0, is_stopped)
+    judge.record_heartbeat(10.0, 0.0)
+    assert judge.check_due_s == 10.25
+    assert [judge.evaluate(now_s, is_stopped) for now_s in (10.25, 10.45, 10.51)] == ["ok", "ok", "hung"]
+    judge.record_heartbeat(11.0, 0.6)
+    assert judge.check_due_s < 11.0
+
+
 def test_instance_without_a_first_heartbeat_is_not_hung() -> None:
     judge = detector()
     assert [judge.evaluate(t / 10, is_stopped) for t in range(100)] == ["ok"] * 100

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import hashlib
+from unittest.mock import Mock, patch
 
 from aurora_mysql.catalog.passwords import native_auth_string, sha2_auth_string, sha256_crypt, verify_sha2
+from aurora_mysql.session.mysql import auth_plugins
 from aurora_mysql.session.mysql.auth import new_scramble
 from aurora_mysql.session.mysql.auth_plugins import verify_fast_sha2, verify_native, xor
 
@@ -20,6 +22,17 @@ def test_sha2_round_trip() -> None:
     assert verify_sha2(b"s3cret", stored)
     assert not verify_sha2(b"s3cres", stored)
     assert not verify_sha2(b"s" * 100_000, stored)
+
+
+def test_only_the_right_password_is_spared_a_second_hash() -> None:
+    plugin = auth_plugins.CachingSha2PasswordPlugin(Mock(), Mock())
+    stored = sha2_auth_string("right")
+    with patch.object(auth_plugins, "verify_sha2", wraps=verify_sha2) as verify:
+        assert all(plugin._check_full(b"right\0", False, b"", stored) for _ in range(3))
+        assert verify.call_count == 1
+        assert plugin._check_full(b"wrong\0", False, b"", stored) is None
+        assert plugin._check_full(b"right\0", False, b"", sha2_auth_string("changed")) is None
+        assert verify.call_count == 3
 
 
 def test_native_known_answer() -> None:
