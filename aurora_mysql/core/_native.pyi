@@ -1269,6 +1269,61 @@ class LogFile:
         """Return a file that the steps of a `LogJob` identify by `number`."""
 
 @final
+class OpenCopy:
+    """A copy to which a storage service appends. `segment` is a `NewSegment` of storage/remote/copy_appender.py.
+
+    Methods wait for a write in flight. All but `close` raise the copy's first failure, as OSError or StorageError.
+    """
+
+    def __new__(cls, id: int, fence: bytes, start_lsn: int, segment: object) -> OpenCopy: ...
+    def find_next_segment_start(self, body_bytes: int) -> int | None:
+        """Return the next LSN if a batch of this size needs a new segment."""
+    def begin_segment(self, start_lsn: int, segment: object) -> None: ...
+    def append(self, first_lsn: int, last_lsn: int, fields: bytes, body: bytes) -> int:
+        """Write and sync a batch, check the fence and the paths, and return the segment's free bytes."""
+    def sync(self) -> None: ...
+    def check(self) -> None: ...
+    def close(self) -> None: ...
+
+@final
+class Appender:
+    """The service's end of an append stream. One thread uses it."""
+
+    def __new__(cls, journal_bytes: int, round_s: float, after_batches: int, retry_s: float) -> Appender: ...
+    def set_copies(self, copies: dict[int, OpenCopy]) -> None: ...
+    def begin_journal(self, file: LogFile, seed: int, links: dict[int, LogFile]) -> None: ...
+    def end_journal(self) -> str | None:
+        """Stop using the journal, and return its error if it has failed."""
+    def append(self, request: bytes, now_s: float) -> bytes | tuple[list[int], int, bool]:
+        """Return the response, or what `AppendService.serve` returns. For the simulator, like the next method."""
+    def sync_if_due(self, now_s: float) -> float | None: ...
+
+@final
+class AppendService:
+    def __new__(cls, socket: DetachedSocket, roster: Path) -> AppendService: ...
+    def serve(self, appender: Appender) -> tuple[list[int], int, bool]:
+        """Answer requests without the GIL, until one needs Python or follows a change of the roster's file.
+
+        Return the arguments for `DiskAppender.prepare`. Raises OSError when the connection ends.
+        """
+
+@final
+class AppendPipeline:
+    """The writer's end of an append stream."""
+
+    def __new__(cls, log: VolumeLog) -> AppendPipeline: ...
+    def start(self, socket: DetachedSocket, timeout_s: float) -> None:
+        """Start the thread that serves the socket until `close`. The simulator calls the last three methods instead."""
+    @property
+    def failure(self) -> str | None: ...
+    def attach(self, copy: int, handle: int) -> LogLink:
+        """Set the handle of a copy's later requests, and return the link to which the copy can be granted."""
+    def close(self) -> None: ...
+    def take_request(self) -> bytes | None: ...
+    def handle_response(self, response: bytes) -> None: ...
+    def fail(self, reason: str) -> None: ...
+
+@final
 class LogLink:
     """Carries a `VolumeLog`'s batches to another machine."""
 

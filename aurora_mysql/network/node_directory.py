@@ -38,7 +38,7 @@ class NodeDirectory:
 
     def __init__(self, root: Path) -> None:
         self.directory = root / "machine"
-        self._path = self.directory / "roster.json"
+        self.roster_path = self.directory / "roster.json"
         self.pinned = PinnedCertificates(self.directory)
         self._lock = threading.Lock()
         self._cached: tuple[tuple[int, int], str, Roster] | None = None
@@ -46,7 +46,7 @@ class NodeDirectory:
     @property
     def exists(self) -> bool:
         """True if the cluster is set up for several machines."""
-        return self._cached is not None or path_checks.exists(self._path)
+        return self._cached is not None or path_checks.exists(self.roster_path)
 
     @property
     def name(self) -> str:
@@ -77,11 +77,11 @@ class NodeDirectory:
     def _current(self) -> tuple[tuple[int, int], str, Roster]:
         with self._lock:
             try:
-                status = self._path.stat()
+                status = self.roster_path.stat()
                 if self._cached is None or self._cached[0] != (status.st_ino, status.st_mtime_ns):
-                    document = json.loads(self._path.read_bytes())
+                    document = json.loads(self.roster_path.read_bytes())
                     if document["format"] > FORMAT_VERSION:
-                        raise VolumeFormatError(f"{self._path} is of a newer release: use that")
+                        raise VolumeFormatError(f"{self.roster_path} is of a newer release: use that")
                     self._cached = (
                         (status.st_ino, status.st_mtime_ns),
                         document["own"],
@@ -89,12 +89,12 @@ class NodeDirectory:
                     )
             except (OSError, ValueError, KeyError, TypeError) as error:
                 if self._cached is None:  # otherwise use the cached list: a failing disk must not end connections
-                    raise ConfigError(f"{self._path} can't be read: {error}") from None
+                    raise ConfigError(f"{self.roster_path} can't be read: {error}") from None
             return self._cached
 
     def save(self, name: str, roster: Roster) -> None:
         document = {"format": FORMAT_VERSION, "own": name, "roster": roster.to_json()}
-        write_durably(self._path, json.dumps(document, indent=2).encode())
+        write_durably(self.roster_path, json.dumps(document, indent=2).encode())
         with self._lock:
             self._cached = (0, 0), name, roster
 
@@ -116,19 +116,8 @@ class NodeDirectory:
     @cached_property
     def client_context(self) -> ssl.SSLContext:
         """The client TLS context. The server is identified by its fingerprint in the roster, not by name."""
-        context = self._context(ssl.PROTOCOL_TLS_CLIENT)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
-        return context
-
-    @cached_property
-    def server_context(self) -> ssl.SSLContext:
-        """The server TLS context. A joining machine has no certificate, so servers must check the roster."""
-        context = self._context(ssl.PROTOCOL_TLS_SERVER)
-        context.verify_mode, context.num_tickets = ssl.CERT_OPTIONAL, 0
-        return context
-
-    def _context(self, protocol: int) -> ssl.SSLContext:
-        context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_cert_chain(self.directory / "own.pem", self.directory / "own.key")
         context.load_verify_locations(self.directory / "authority.pem")

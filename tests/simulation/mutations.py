@@ -18,7 +18,6 @@ from aurora_mysql.storage.quorum.copy_health import CopyHealth
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.membership import Membership, MembershipChange
 from aurora_mysql.storage.quorum.recovery import CopyExtent, CopyReport, RecoveryDecision
-from aurora_mysql.storage.remote.copy_appender import CopyAppender
 from aurora_mysql.storage.volume import lease, takeover, truncation, volume, write_quorum
 from aurora_mysql.storage.volume.copy_writer import CopyWriter
 from aurora_mysql.storage.volume.lease import WriterLease
@@ -29,6 +28,7 @@ from aurora_mysql.storage.volume.truncation import LogTruncator
 from aurora_mysql.storage.volume.write_quorum import WriteQuorum
 from tests.simulation.drives import SharedFile, SimFile
 from tests.simulation.log_driver import SimLog
+from tests.simulation.service_disk import AppenderFile
 
 #: Sets an attribute for the time of a test: pytest's monkeypatch.setattr.
 Patch = Callable[[object, str, Any], None]
@@ -68,7 +68,7 @@ def _read_quorum_of_two(patch: Patch) -> None:
 def _no_fence_check_after_sync(patch: Patch) -> None:
     patch(LocalCopyWriter, "_verify", lambda self: None)
     skip_fence_reads(patch, lambda kinds: "write_synced" in kinds)
-    patch(CopyAppender, "check", lambda self: None)
+    patch(AppenderFile, "has_fence", lambda self, fence: True)
 
 
 def _acknowledged_before_the_sync(patch: Patch) -> None:
@@ -130,6 +130,7 @@ def _commits_end_anywhere(patch: Patch) -> None:
 def _nonce_ignored(patch: Patch) -> None:
     patch(Fence, "__eq__", lambda self, other: isinstance(other, Fence) and self.epoch == other.epoch)
     patch(Fence, "__hash__", lambda self: hash(self.epoch))
+    patch(AppenderFile, "has_fence", lambda self, fence: Fence.decode(self.shared.file.read()) == Fence.decode(fence))
     patch(LocalCopyWriter, "_verify", LocalCopyWriter._verify_paths)
     patch(LocalCopyWriter, "sees_own_fence", lambda self: Fence.decode(self._watch.read()) == self._fence)
 

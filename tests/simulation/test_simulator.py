@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from aurora_mysql.storage.volume.peers import Peers
+from tests.simulation.appender_mutations import APPENDER_MUTATIONS
 from tests.simulation.journal_mutations import JOURNAL_MUTATIONS
 from tests.simulation.mutations import LEASE_MUTATIONS, MUTATIONS, NETWORK_MUTATIONS, Mutation
 from tests.simulation.run import run_seed
@@ -30,6 +31,12 @@ def test_guarantees_hold_when_a_fault_interrupts_a_lockstep(fault: str, seed: in
     run_seed(seed, only=("lockstep", fault))
 
 
+@pytest.mark.parametrize("fault", ["power_under_load", "fail_under_load", "zombie", "lossy"])
+@pytest.mark.parametrize("seed", mark_seeds(range(10), default=[0]))
+def test_guarantees_hold_when_services_use_journals(fault: str, seed: int) -> None:
+    run_seed(seed, only=("burst", "restart_service", fault))
+
+
 def test_same_seed_replays_identically() -> None:
     def trace(seed: int) -> tuple[list[str], int, dict[int, tuple[bytes, bool]]]:
         world = World(seed)
@@ -46,7 +53,7 @@ LOCAL_MUTATIONS = (*MUTATIONS, *JOURNAL_MUTATIONS, *LEASE_MUTATIONS)
 
 @pytest.mark.parametrize(
     "mutation",
-    mark_variants((*LOCAL_MUTATIONS, *NETWORK_MUTATIONS), default=LOCAL_MUTATIONS[::6]),
+    mark_variants((*LOCAL_MUTATIONS, *NETWORK_MUTATIONS, *APPENDER_MUTATIONS), default=LOCAL_MUTATIONS[::6]),
     ids=lambda one: one.name,
 )
 def test_simulator_detects_injected_bug(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -23,6 +23,7 @@ UNIT = (
     "tests/unit/storage/copies",
     "tests/unit/storage/io",
     "tests/unit/storage/quorum",
+    "tests/unit/storage/remote/test_append_streams.py",
     "tests/unit/storage/volume/test_last_copy.py",
     "tests/unit/storage/volume/test_log.py",
     "tests/unit/storage/volume/test_shared_journal.py",

@@ -17,9 +17,6 @@ class Batch(NamedTuple):
     header_fields: bytes
     body: bytes
 
-    def encode_without_crc(self) -> tuple[bytes, bytes]:
-        return self.header_fields, self.body
-
     def encode(self, seed: int) -> tuple[bytes, bytes]:
         """Return the header and the body as they are stored in a segment with this seed."""
         return add_header_crc(self.header_fields, seed), self.body

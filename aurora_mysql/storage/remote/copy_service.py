@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
@@ -24,7 +24,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, cached_path
 from aurora_mysql.storage.remote.copy_appender import CopyAppender
 from aurora_mysql.storage.remote.lease_record import LEASE_S, MAX_LEASE_S, LeaseRecord
-from aurora_mysql.storage.remote.methods import CopyAddress, CopyRpc, R, RecordFields
+from aurora_mysql.storage.remote.methods import CopyAddress, CopyRpc, RecordFields, StreamAddress
 
 #: Limits of one response: bytes for `read`, batches for `scrub`.
 _PAGE_BYTES, _SCRUB_STEPS = 4 << 20, 64
@@ -39,6 +39,8 @@ class _ServedCopy:
     lock: AbstractContextManager[object]
     generations: dict[bytes, int] = field(default_factory=dict)
     appender: CopyAppender | None = None
+    #: The client that has opened the appender.
+    owner: bytes = b""
 
     def admit(self, client: bytes, generation: int) -> None:
         """Raise StorageError for a request that its client has abandoned. The caller holds `lock`."""
@@ -46,6 +48,8 @@ class _ServedCopy:
         if generation < latest:
             raise StorageError("a later request has overtaken this one")
         if generation > latest:
+            if client == self.owner:
+                self.close()  # the requests of an append stream have the generation of their appender
             self.generations.pop(client, None)
             self.generations[client] = generation
             if len(self.generations) > _MAX_CLIENTS:
@@ -56,14 +60,10 @@ class _ServedCopy:
         if end is not None:
             end.close()
 
-    def with_appender(self, fence: Fence, work: Callable[[CopyAppender], R]) -> R:
+    def get_appender(self, fence: Fence) -> CopyAppender:
         if self.appender is None or self.appender.fence != fence:
             raise StorageError("this writer has no open segment here")
-        try:
-            return work(self.appender)
-        except (OSError, StorageError):
-            self.close()
-            raise
+        return self.appender
 
 
 class CopyService:
@@ -94,7 +94,7 @@ class CopyService:
         if method not in _READS and method != CopyRpc.scrub.name:
             with served.lock:
                 served.admit(client, generation)
-                return _apply_change(served, copy, method, arguments)
+                return _apply_change(served, copy, client, method, arguments)
         if generation > served.generations.get(client, 0):
             with served.lock:  # an abandoned request either finishes first or never starts
                 served.admit(client, generation)
@@ -102,6 +102,11 @@ class CopyService:
             return _READS[method](copy, *arguments)
         _, scrub = CopyRpc.scrub.bind(partial(_continue_scrub, scrubs, path, copy))
         return scrub(*arguments)
+
+    def find_appender(self, handle: int) -> CopyAppender | None:
+        with self._lock:
+            appenders = [served.appender for served in self._served.values()]
+        return next((appender for appender in appenders if appender is not None and appender.handle == handle), None)
 
     def release(self, path: str) -> None:
         """Close the copy at `path`, which has left the membership and is about to be deleted."""
@@ -171,23 +176,28 @@ class _Appends(NamedTuple):
 
     served: _ServedCopy
     copy: LocalCopy
+    client: bytes
 
-    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> None:
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> StreamAddress:
         check_fence(self.copy, fence)  # an earlier writer must not replace the current writer's appender
         self.served.close()
-        self.served.appender = CopyAppender(self.copy, fence, history, start_lsn, segment_bytes)
+        self.served.appender = CopyAppender(self.copy, fence, history, start_lsn, segment_bytes, self.served.lock)
+        self.served.owner = self.client
+        return self.served.appender.handle, self.copy.disk.device(self.copy.path)
 
     def append(self, fence: Fence, first_lsn: int, last_lsn: int, header: bytes, body: bytes) -> int:
-        return self.served.with_appender(fence, lambda end: end.append(first_lsn, last_lsn, header, body))
+        return self.served.get_appender(fence).append(first_lsn, last_lsn, header, body)
 
     def check_end(self, fence: Fence) -> None:
         check_fence(self.copy, fence)
-        self.served.with_appender(fence, CopyAppender.check)
+        self.served.get_appender(fence).check()
 
 
-def _apply_change(served: _ServedCopy, copy: LocalCopy, method: str, arguments: Sequence[object]) -> object:
+def _apply_change(
+    served: _ServedCopy, copy: LocalCopy, client: bytes, method: str, arguments: Sequence[object]
+) -> object:
     if method in _APPENDS:
-        return _APPENDS[method](_Appends(served, copy), *arguments)
+        return _APPENDS[method](_Appends(served, copy, client), *arguments)
     if method not in _CHANGES:
         raise StorageError(f"this release knows no request {method!r}")
     return _CHANGES[method](copy, *arguments)

@@ -23,6 +23,10 @@ T = TypeVar("T")
 CopyAddress = tuple[int, str, str, str | None, bytes]
 #: A record's LSN, epoch, CPL flag and payload.
 RecordFields = tuple[int, int, bool, bytes]
+#: The options `journal_bytes`, `journal_round_s`, `journal_after_batches` and `retry_interval_s` of a writer's volume.
+JournalSettings = tuple[int, float, int, float]
+#: An open copy's handle for append streams, and the device number of its disk.
+StreamAddress = tuple[int, int]
 
 
 class Call(NamedTuple, Generic[R_co]):
@@ -63,6 +67,10 @@ class StorageRpc(Protocol):
     @RemoteMethod
     def place(self, zone: str, method: str, /, *arguments: object) -> object:
         """Run a request of `BlobRpc`; see :func:`address_zone`."""
+
+    @RemoteMethod
+    def stream(self, settings: JournalSettings, /) -> None:
+        """Turn the connection into an append stream, after the response."""
 
     @RemoteMethod
     def attest(self, fence: Fence, copies: Sequence[tuple[int, str]], /) -> tuple[Sequence[int], float, int]:
@@ -166,7 +174,9 @@ class CopyRpc(Protocol):
     @RemoteMethod
     def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence, /) -> None: ...
     @RemoteMethod
-    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int, /) -> None: ...
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int, /) -> StreamAddress | None:
+        """Open the copy for appends. Release 0.5 and earlier have no append streams, and return None."""
+
     @RemoteMethod
     def append(self, fence: Fence, first_lsn: int, last_lsn: int, header: bytes, body: bytes, /) -> int: ...
     @RemoteMethod

@@ -18,16 +18,8 @@ from aurora_mysql.storage.io.disk import Disk
 from aurora_mysql.storage.io.faults import FaultyDisk
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record
-from aurora_mysql.storage.remote.methods import Call, CopyRpc, R, address_copy
-from aurora_mysql.storage.remote.wire import (
-    Connection,
-    Link,
-    Pipeline,
-    UnreachableError,
-    call_remote,
-    decode_response,
-    encode_request,
-)
+from aurora_mysql.storage.remote.methods import Call, CopyRpc, R, StreamAddress, address_copy
+from aurora_mysql.storage.remote.wire import Connection, Link, UnreachableError, call_remote
 
 
 class RemoteCopy:
@@ -44,14 +36,14 @@ class RemoteCopy:
         self._faults = disk if isinstance(disk, FaultyDisk) else None
         self.layout, self.id, self.path = layout, layout.id, layout.path
         self._address = (layout.id, layout.az, str(remote_path), cluster_id, disk.entropy(8))
-        self._link = link
+        self.link = link
         self._generation = 0
 
     def _call(self, call: Call[R], on: Connection | None = None) -> R:
         if self._faults is not None:
             self._faults.inject(self.path)
         try:
-            return call_remote(on or self._link, address_copy(self._address, self._generation, call))
+            return call_remote(on or self.link, address_copy(self._address, self._generation, call))
         except UnreachableError:
             self._generation += 1
             raise
@@ -107,7 +99,7 @@ class RemoteCopy:
 
     def scrub(self, history: EpochHistory, first_lsn: int, last_lsn: int) -> Iterator[int]:
         """Verify the records on the copy's own machine, and yield the sizes checked."""
-        with contextlib.closing(self._link.connect()) as line:
+        with contextlib.closing(self.link.connect()) as line:
             while steps := self._call(CopyRpc.scrub(history, first_lsn, last_lsn), on=line):
                 yield from steps
 
@@ -137,35 +129,22 @@ class RemoteCopy:
     def probe(self) -> None:
         self._call(CopyRpc.probe())
 
-    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> None:
-        """Start a new segment for appends from `start_lsn` on."""
-        self._call(CopyRpc.begin(fence, history, start_lsn, segment_bytes))
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> StreamAddress | None:
+        """Start a new segment for appends from `start_lsn` on. Return None if the service has no append streams."""
+        return self._call(CopyRpc.begin(fence, history, start_lsn, segment_bytes))
 
-    def open_pipeline(self) -> Pipeline:
-        """Open a pipelined connection for :meth:`send` and :meth:`wait_appended`."""
-        return self._link.open_pipeline()
-
-    def send(self, pipe: Pipeline, fence: Fence, batch: Batch) -> None:
-        """Send a batch. The service writes it, syncs it and then checks the fence."""
-        if self._faults is not None:
-            self._faults.inject(self.path)
-        call = CopyRpc.append(fence, batch.first_lsn, batch.last_lsn, *batch.encode_without_crc())
-        pipe.send(encode_request(address_copy(self._address, self._generation, call)))
-
-    def wait_appended(self, pipe: Pipeline) -> int | None:
-        """Wait for the oldest batch in flight. Return the free bytes in its segment, or None if interrupted.
+    def append(self, fence: Fence, batch: Batch, on: Connection | None = None) -> int:
+        """Have a batch written and synced, and the fence checked. Return the free bytes in the segment.
 
         Raises:
             FencedError: a later writer has fenced the copy. StorageError: the batch would leave a gap.
         """
-        answer = pipe.receive()
-        return None if answer is None else int(decode_response(answer))
+        return self._call(CopyRpc.append(fence, batch.first_lsn, batch.last_lsn, batch.header_fields, batch.body), on)
 
-    def abandon(self, pipe: Pipeline) -> None:
-        """Close the pipeline. Its unanswered requests can have no effect after the next request."""
+    def abandon(self) -> None:
+        """Give up the segment. Unanswered appends, also those of a stream, have no effect after the next request."""
         self._generation += 1
-        pipe.close()
 
     def check_appender(self, fence: Fence) -> None:
-        """Check the fence and the current segment. Raises like :meth:`wait_appended`."""
+        """Check the fence and the current segment. If the copy has refused a batch, raise the reason."""
         self._call(CopyRpc.check_end(fence))

@@ -18,8 +18,9 @@ from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifes
 from aurora_mysql.storage.remote import wire
 from aurora_mysql.storage.remote.blob_store import NAMES_PER_PAGE
 from aurora_mysql.storage.remote.copy_service import CopyService
+from aurora_mysql.storage.remote.disk_appender import DiskAppender
 from aurora_mysql.storage.remote.locator import get_locator
-from aurora_mysql.storage.remote.methods import BlobRpc, StorageRpc
+from aurora_mysql.storage.remote.methods import BlobRpc, JournalSettings, StorageRpc
 from aurora_mysql.util import path_checks
 
 log = logging.getLogger(__name__)
@@ -35,10 +36,13 @@ class StorageHandler:
         self._root, self._copies = root, copies
         self._scrubs: dict[str, Iterator[int]] = {}
         self._resources, self._gc_lock = ExitStack(), LocalGcLock(root / "volume")
+        #: Set once the connection is an append stream.
+        self.appender: DiskAppender | None = None
         self._methods = dict(
             [
                 StorageRpc.copy.bind(partial(copies.serve, self._scrubs)),
                 StorageRpc.place.bind(self._serve_blob),
+                StorageRpc.stream.bind(self._begin_stream),
                 StorageRpc.attest.bind(copies.attest),
                 StorageRpc.lease.bind(copies.lease),
                 StorageRpc.resign.bind(copies.resign),
@@ -66,6 +70,10 @@ class StorageHandler:
         self._resources.close()
         self._scrubs.clear()
         self._methods.clear()  # they refer to this object
+
+    def _begin_stream(self, settings: JournalSettings) -> None:
+        self.appender = DiskAppender(self._copies.find_appender, settings)
+        self._resources.callback(self.appender.release_journal)
 
     def _lock(self, kind: LockKind) -> None:
         self._resources.enter_context(self._gc_lock.lock(kind))

@@ -11,18 +11,21 @@ import math
 import os
 import select
 import socket
-import ssl
 import struct
 import threading
 import time
 from collections.abc import Callable
 from typing import Protocol
 
+from aurora_mysql.core._native import AppendPipeline, AppendService, DetachedSocket, VolumeLog
 from aurora_mysql.network.addresses import listen_address, resolve
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.error_text import describe_error
+from aurora_mysql.network.machine_socket import MachineSocket
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
-from aurora_mysql.storage.remote.wire import UnreachableError
+from aurora_mysql.storage.remote.disk_appender import DiskAppender
+from aurora_mysql.storage.remote.methods import JournalSettings, StorageRpc
+from aurora_mysql.storage.remote.wire import AppendStream, UnreachableError, call_remote
 from aurora_mysql.util.threads import NoThreadError, start_thread
 from aurora_mysql.util.timers import compute_aligned_delay_s
 
@@ -44,38 +47,39 @@ _TCP_BYTES_ACKED = struct.Struct("=120xQ")
 _HEARTBEAT = struct.Struct("<dd")
 _MAX_BYTES = 256 << 20
 _MAX_IDLE = 8
-#: The maximum TLS record size. Reading whole records leaves no buffered data that poll would miss.
-_RECORD_BYTES = 16 << 10
 #: Limits on a service's connections: in total, and not yet authenticated.
 _MAX_CONNECTIONS, _MAX_UNAUTHENTICATED = 512, 64
 
 
 class SocketConnection:
-    """One connection. Only :meth:`abort` may be called from another thread."""
+    """One connection. Only :meth:`abort` and :meth:`delivered_bytes` may be called from another thread."""
 
     def __init__(
-        self, connection: ssl.SSLSocket, peer: str, on_close: Callable[[SocketConnection], None] | None
+        self, connection: MachineSocket, peer: str, on_close: Callable[[SocketConnection], None] | None
     ) -> None:
         self.socket, self._peer, self._on_close = connection, peer, on_close
         self._buffer = bytearray()
 
     def exchange(self, request: bytes, timeout_s: float | None = REQUEST_TIMEOUT_S) -> bytes:
         try:
-            if timeout_s != self.socket.gettimeout():
-                self.socket.settimeout(timeout_s)
+            if timeout_s != self.socket.raw.gettimeout():
+                self.socket.raw.settimeout(timeout_s)
             self.send(request)
             return self.receive()
         except (OSError, ValueError) as error:
             self.close()
-            raise self.failure(error) from None
+            raise UnreachableError(f"{self._peer} does not answer: {describe_error(error)}") from None
 
-    def failure(self, error: Exception) -> UnreachableError:
-        return UnreachableError(f"{self._peer} does not answer: {describe_error(error)}")
+    def detach(self) -> DetachedSocket:
+        """Let the core send and receive from now on."""
+        return self.socket.detach(bytes(self._buffer))
 
-    @property
-    def has_more(self) -> bool:
-        """True if part of another message is already buffered."""
-        return bool(self._buffer)
+    def delivered_bytes(self) -> int:
+        try:
+            info = self.socket.raw.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_BYTES_ACKED.size)
+        except OSError:
+            return 0  # the connection is closed
+        return int(_TCP_BYTES_ACKED.unpack(info.ljust(_TCP_BYTES_ACKED.size, b"\0"))[0])
 
     def send(self, message: bytes) -> None:
         self.socket.sendall(_HEAD.pack(len(message)) + message)
@@ -89,7 +93,7 @@ class SocketConnection:
     def _read_exactly(self, size: int) -> bytes:
         buffer = self._buffer
         while len(buffer) < size:
-            if not (received := self.socket.recv(_RECORD_BYTES)):
+            if not (received := self.socket.recv()):
                 raise ConnectionError("the connection has ended")
             buffer += received
         data = bytes(buffer[:size])
@@ -98,57 +102,13 @@ class SocketConnection:
 
     def abort(self) -> None:
         """Shut the socket down, waking any thread that waits on it."""
-        with contextlib.suppress(OSError):  # already closed
-            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)
+        self.socket.abort()
 
     def close(self) -> None:
         if self._on_close is not None:
             self._on_close(self)
+        self.socket.abort()  # the core may still have a descriptor
         self.socket.close()
-
-
-class SocketPipeline:
-    """A pipelined connection over a socket. An eventfd interrupts the wait for a response."""
-
-    def __init__(self, conn: SocketConnection) -> None:
-        self._connection, self._interrupt_fd = conn, os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
-        self._poll = select.poll()
-        for descriptor in (conn.socket.fileno(), self._interrupt_fd):
-            self._poll.register(descriptor, select.POLLIN)
-        conn.socket.settimeout(REQUEST_TIMEOUT_S)
-
-    def send(self, request: bytes) -> None:
-        try:
-            self._connection.send(request)
-        except OSError as error:
-            raise self._connection.failure(error) from None
-
-    def receive(self) -> bytes | None:
-        try:
-            if not self._connection.has_more:
-                ready = [descriptor for descriptor, _ in self._poll.poll(REQUEST_TIMEOUT_S * 1000)]
-                if not ready:
-                    raise TimeoutError("the disk request timed out")
-                if self._interrupt_fd in ready:
-                    os.eventfd_read(self._interrupt_fd)
-                    return None
-            return self._connection.receive()
-        except OSError as error:
-            raise self._connection.failure(error) from None
-
-    def interrupt(self) -> None:
-        os.eventfd_write(self._interrupt_fd, 1)
-
-    def delivered_bytes(self) -> int:
-        try:
-            info = self._connection.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_BYTES_ACKED.size)
-        except OSError:
-            return 0  # the connection is closed
-        return int(_TCP_BYTES_ACKED.unpack(info.ljust(_TCP_BYTES_ACKED.size, b"\0"))[0])
-
-    def close(self) -> None:
-        self._connection.close()
-        os.close(self._interrupt_fd)
 
 
 class SocketLink:
@@ -211,8 +171,14 @@ class SocketLink:
             raise UnreachableError(self._unreachable_reason)
         return self._open_connection()
 
-    def open_pipeline(self) -> SocketPipeline:
-        return SocketPipeline(self.connect())
+    def open_stream(self, log: VolumeLog, settings: JournalSettings) -> AppendStream:
+        pipeline = AppendPipeline(log)
+        with contextlib.ExitStack() as undo:
+            conn = undo.enter_context(contextlib.closing(self.connect()))
+            call_remote(conn, StorageRpc.stream(settings))
+            pipeline.start(conn.detach(), REQUEST_TIMEOUT_S)
+            undo.pop_all()
+        return AppendStream(pipeline, conn)
 
     def _open_connection(self) -> SocketConnection:
         machine = self._node_dir.roster.find(self._name)
@@ -220,13 +186,16 @@ class SocketLink:
             raise UnreachableError(f"{self._name} is no longer in the cluster")
         try:
             address = resolve(machine.address, self.silence_s)
-            with socket.create_connection((address, machine.storage_port), self.silence_s) as raw_socket:
-                tune_socket(raw_socket)
-                connection = self._node_dir.client_context.wrap_socket(raw_socket)
+            with contextlib.ExitStack() as undo:
+                raw = undo.enter_context(socket.create_connection((address, machine.storage_port), self.silence_s))
+                tune_socket(raw)
+                connection = MachineSocket(raw, self._node_dir.tls.connect())
+                connection.do_handshake()
+                undo.pop_all()
         except OSError as error:
             raise UnreachableError(f"{self._name} does not answer: {describe_error(error)}") from None
         conn = SocketConnection(connection, self._name, self._on_closed)
-        if fingerprint(connection.getpeercert(True)) != machine.certificate:
+        if fingerprint(connection.peer_certificate) != machine.certificate:
             conn.close()
             raise UnreachableError(f"the machine at {machine.address} is not {self._name}")
         if not set(conn.exchange(bytes(PROTOCOL_VERSIONS), self.silence_s)) & set(PROTOCOL_VERSIONS):
@@ -255,7 +224,7 @@ class SocketLink:
         """Return early if the link becomes urgent, or if the service closes the connection, as at a restart."""
         interval_s = _NORMAL_HEARTBEAT_INTERVAL_S if self._urgent_since_s == math.inf else _HEARTBEAT_INTERVAL_S
         poll = select.poll()
-        for descriptor in (conn.socket.fileno(), self._wakeup_fd):
+        for descriptor in (conn.socket.raw.fileno(), self._wakeup_fd):
             poll.register(descriptor, select.POLLIN)
         if self._wakeup_fd in dict(poll.poll(compute_aligned_delay_s(interval_s) * 1000)):
             os.eventfd_read(self._wakeup_fd)
@@ -284,6 +253,8 @@ class SocketLink:
 
 class RequestHandler(Protocol):
     """The server's request handler for one connection."""
+
+    appender: DiskAppender | None
 
     def handle(self, request: bytes) -> bytes: ...
     def close(self) -> None: ...
@@ -317,25 +288,24 @@ class StorageServer:
         self._listener = socket.create_server((address, own.storage_port), family=family)
         self._slots = threading.BoundedSemaphore(_MAX_CONNECTIONS)
         self._lock = threading.Lock()
-        self._unauthenticated: dict[ssl.SSLSocket, None] = {}
+        self._unauthenticated: dict[MachineSocket, None] = {}
 
     def serve(self) -> None:
         """Accept connections forever."""
         while True:
             try:
-                raw_socket, _ = self._listener.accept()
-                with raw_socket:
-                    tune_socket(raw_socket)
-                    connection = self._node_dir.server_context.wrap_socket(
-                        raw_socket, True, do_handshake_on_connect=False
-                    )
+                with contextlib.ExitStack() as undo:
+                    raw = undo.enter_context(self._listener.accept()[0])
+                    tune_socket(raw)
+                    connection = MachineSocket(raw, self._node_dir.tls.accept())
+                    undo.pop_all()
             except OSError as error:
                 log.warning("a connection was not accepted: %s", error)
                 time.sleep(_HEARTBEAT_INTERVAL_S)
             else:
                 self._begin(connection)
 
-    def _begin(self, connection: ssl.SSLSocket) -> None:
+    def _begin(self, connection: MachineSocket) -> None:
         if not self._slots.acquire(blocking=False):
             connection.close()
             return
@@ -345,31 +315,31 @@ class StorageServer:
             if len(self._unauthenticated) > _MAX_UNAUTHENTICATED:
                 oldest = next(iter(self._unauthenticated))
                 del self._unauthenticated[oldest]
-                with contextlib.suppress(OSError):
-                    socket.socket.shutdown(oldest, socket.SHUT_RDWR)
+                oldest.abort()
         try:
             start_thread(lambda: self._run(connection), "storage-line")
         except NoThreadError:
             self._end(connection)
 
-    def _run(self, connection: ssl.SSLSocket) -> None:
+    def _run(self, connection: MachineSocket) -> None:
         conn, handler = SocketConnection(connection, "", None), self._create_handler()
         try:
-            connection.settimeout(5 * self._silence_s)
+            connection.raw.settimeout(5 * self._silence_s)
             connection.do_handshake()
-            certificate = fingerprint(connection.getpeercert(True))
+            certificate = fingerprint(connection.peer_certificate)
             if self._node_dir.roster.find_by_certificate(certificate) is None:
                 return
             with self._lock:
                 self._unauthenticated.pop(connection, None)
             conn.receive()
             conn.send(bytes(PROTOCOL_VERSIONS))
-            connection.settimeout(None)
-            while True:
+            connection.raw.settimeout(None)
+            while handler.appender is None:
                 request = conn.receive()
                 if self._node_dir.roster.find_by_certificate(certificate) is None:
                     return
                 conn.send(handler.handle(request) if request else _HEARTBEAT.pack(time.time(), self._writer_idle_s()))
+            self._serve_stream(conn, handler.appender, certificate)
         except OSError as error:
             log.debug("a storage connection has ended: %s", error)
         finally:
@@ -377,7 +347,16 @@ class StorageServer:
             self._end(connection)
             conn.close()
 
-    def _end(self, connection: ssl.SSLSocket) -> None:
+    def _serve_stream(self, conn: SocketConnection, appender: DiskAppender, certificate: str) -> None:
+        """Let the core serve an append stream. It returns when it needs new files, or when the roster has changed."""
+        service = AppendService(conn.detach(), self._node_dir.roster_path)
+        while True:
+            needs = service.serve(appender.native)
+            if self._node_dir.roster.find_by_certificate(certificate) is None:
+                return
+            appender.prepare(*needs)
+
+    def _end(self, connection: MachineSocket) -> None:
         with self._lock:
             self._unauthenticated.pop(connection, None)
         connection.close()

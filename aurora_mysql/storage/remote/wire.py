@@ -6,16 +6,17 @@ Errors keep their types on the wire, so callers handle a remote copy like a loca
 from __future__ import annotations
 
 import errno
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import msgpack
 
 from aurora_mysql import errors
+from aurora_mysql.core._native import AppendPipeline, VolumeLog
 from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import Fence, decode_history, encode_history
 from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.quorum.epochs import EpochHistory
-from aurora_mysql.storage.remote.methods import Call, R
+from aurora_mysql.storage.remote.methods import Call, JournalSettings, R
 
 _FENCE, _HISTORY, _SEGMENT = range(1, 4)
 #: Most specific first. These errors are sent by class name, so the classes must not be renamed.
@@ -43,21 +44,6 @@ class Connection(Protocol):
         """Send a request and return the response. On failure, close the connection and raise UnreachableError."""
         ...
 
-    def close(self) -> None: ...
-
-
-class Pipeline(Protocol):
-    """A pipelined connection, with responses in request order. `send` and `receive` raise UnreachableError."""
-
-    def send(self, request: bytes) -> None: ...
-    def receive(self) -> bytes | None:
-        """Return the next response, or None if :meth:`interrupt` ended the wait."""
-        ...
-
-    def interrupt(self) -> None:
-        """Wake the thread in `receive`. Any thread may call it until the pipeline is closed."""
-        ...
-
     def delivered_bytes(self) -> int:
         """Return how many bytes the other machine has received. Any thread may call it, and it never blocks."""
         ...
@@ -65,12 +51,19 @@ class Pipeline(Protocol):
     def close(self) -> None: ...
 
 
+class AppendStream(NamedTuple):
+    """A connection on which the core sends batches to the copies on one disk. Close both parts."""
+
+    pipeline: AppendPipeline
+    connection: Connection
+
+
 class Link(Protocol):
     """A thread-safe client of one machine's service. Its methods raise UnreachableError."""
 
     def exchange(self, request: bytes, timeout_s: float | None = ...) -> bytes: ...
     def connect(self) -> Connection: ...
-    def open_pipeline(self) -> Pipeline: ...
+    def open_stream(self, log: VolumeLog, settings: JournalSettings) -> AppendStream: ...
 
 
 def encode_request(call: Call[object]) -> bytes:

@@ -256,17 +256,17 @@ class CopyWriter(ABC, Generic[C]):
         """Return whether `_check_idle` must run every `watch_interval_s`."""
         return True
 
+    @abstractmethod
     def _prepare_grant(self) -> bool:
         """Do the I/O that a grant needs. Return False if the copy must stay held."""
-        return False
 
+    @abstractmethod
     def _grant(self) -> None:
         """Let the log write the copy. The caller holds the volume's lock."""
-        return
 
+    @abstractmethod
     def _take_back(self, progress: CopyProgress) -> None:
         """Raise the error, if any, for which the log has handed the copy back. Nothing is in flight."""
-        return
 
     @abstractmethod
     def _write(self, batch: Batch) -> None:

@@ -27,6 +27,7 @@ from aurora_mysql.storage.quorum.membership import Membership
 from aurora_mysql.storage.quorum.tail_copies import tail_copies
 from aurora_mysql.storage.quorum.volume_size import SizeMeter, VolumeSize, redo_bytes_above
 from aurora_mysql.storage.remote.locator import Copy, Locator, get_locator
+from aurora_mysql.storage.remote.remote_disk import RemoteDisks
 from aurora_mysql.storage.volume.copy_writer import MemberWriter
 from aurora_mysql.storage.volume.journal_link import DiskGroup
 from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
@@ -84,6 +85,7 @@ class Volume:
         self._usage_probe = BackgroundProbe[int, tuple[int, int | None]]("copy-size", _USAGE_TTL_S)
         self._device_probe = BackgroundProbe[int, object]("copy-device", _USAGE_TTL_S)
         self._disk_groups: dict[int, DiskGroup] = {}
+        self._remote_disks: RemoteDisks = {}
         self.quorum.writers = {
             copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies
         }
@@ -98,7 +100,9 @@ class Volume:
                 copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl
             )
         self.log.keep_recent_batches()
-        return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
+        return RemoteCopyWriter(
+            copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._remote_disks, read_scl
+        )
 
     @classmethod
     def open_for_writing(

@@ -22,6 +22,7 @@ mod wire;
 
 mod postgresql;
 mod quarantine;
+mod remote;
 mod result;
 mod text_rows;
 mod transaction;

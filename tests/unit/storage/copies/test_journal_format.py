@@ -18,7 +18,7 @@ SEED, SEGMENT_SEED, COPY = 11, 22, 3
 
 def encode(offset: int, *, round_number: int = 0, payload: bytes = b"row", seed: int = SEED, version: int = 1) -> bytes:
     targets = struct.pack("<IQIQIQIQ", COPY + 1, 1, SEGMENT_SEED, 9999, COPY, 1, SEGMENT_SEED, offset)
-    batch = b"".join(build_batch(1, 1, ((payload, True),), 0).encode_without_crc())
+    batch = b"".join(build_batch(1, 1, ((payload, True),), 0)[2:])
     content = struct.pack("<HHIQ", version, 2, len(batch), round_number) + targets + batch
     return struct.pack("<4sI", b"AJE1", crc32(content, seed)) + content
 

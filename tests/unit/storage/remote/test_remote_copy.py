@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -17,7 +18,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from aurora_mysql.storage.remote import wire
 from aurora_mysql.storage.remote.copy_service import LEASE_S, CopyService
-from aurora_mysql.storage.remote.methods import BlobRpc, address_zone
+from aurora_mysql.storage.remote.methods import BlobRpc, StorageRpc, address_zone
 from aurora_mysql.storage.remote.remote_copy import RemoteCopy
 from aurora_mysql.storage.remote.service import StorageHandler
 
@@ -36,20 +37,6 @@ class FakeLink:
             self.held.append(request)
             raise wire.UnreachableError("no answer")
         return self.service.handle(request)
-
-    def open_pipeline(self) -> FakeLink:
-        return self
-
-    def send(self, request: bytes) -> None:
-        self._answer = self.exchange(request)
-
-    def receive(self) -> bytes:
-        return self._answer
-
-
-def append(copy: RemoteCopy, batch: Batch) -> None:
-    copy.send(pipe := copy.open_pipeline(), FENCE, batch)
-    copy.wait_appended(pipe)
 
 
 def create_remote_copy(root: Path) -> tuple[RemoteCopy, FakeLink]:
@@ -72,24 +59,37 @@ def test_delayed_abandoned_request_has_no_effect(tmp_path: Path) -> None:
         copy.format("cluster", HISTORY, FENCE, refilling_for=None)
     link.holds_back = False
     copy.begin(FENCE, HISTORY, 1, 4096)
-    append(copy, batch(1))
+    copy.append(FENCE, batch(1))
     with pytest.raises(StorageError, match="overtaken"):
         wire.decode_response(link.service.handle(link.held[0]))
     assert copy.scan_extent(HISTORY) == (1, 1, False)
+
+
+def test_abandoned_stream_cannot_append_after_the_next_request(tmp_path: Path) -> None:
+    copy, link = create_remote_copy(tmp_path)
+    handle, _ = copy.begin(FENCE, HISTORY, 1, 4096)
+    wire.call_remote(link, StorageRpc.stream((0, 0.0, 0, 0.0)))
+    appender = link.service.appender
+    appender.prepare([handle], 0, False)
+    for lsn in (1, 2):
+        request = struct.pack("<4x4Q", lsn, lsn, 1, handle) + batch(lsn).header_fields + batch(lsn).body
+        appender.native.append(request, 0.0)
+        copy.abandon()
+        assert copy.scan_extent(HISTORY) == (1, 1, False)
 
 
 def test_appends_cross_segments_but_not_a_gap_or_a_fence(tmp_path: Path) -> None:
     copy, _ = create_remote_copy(tmp_path)
     copy.begin(FENCE, HISTORY, 1, 4096)
     for lsn in range(1, 8):
-        append(copy, batch(lsn, 1 << 20))
+        copy.append(FENCE, batch(lsn, 1 << 20))
     assert [record.lsn for record in copy.read(HISTORY, 2, 99)] == [2, 3, 4, 5, 6, 7]
     with pytest.raises(StorageError, match="continues at LSN 8"):
-        append(copy, batch(9))
+        copy.append(FENCE, batch(9))
     copy.begin(FENCE, HISTORY, 8, 4096)
     copy.raise_fence(Fence(2, bytes(16)))
     with pytest.raises(FencedError):
-        append(copy, batch(8))
+        copy.append(FENCE, batch(8))
 
 
 @pytest.mark.parametrize("name", ["../../cluster.json", "/etc/passwd", "chunks/../../x", "copies.json", ""])

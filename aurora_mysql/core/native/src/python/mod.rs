@@ -18,6 +18,7 @@ mod plan;
 mod postgresql;
 mod quarantine;
 mod redo;
+mod remote;
 mod result;
 mod routine;
 mod routing;
@@ -87,6 +88,7 @@ mod _native {
         postgresql::{PostgresqlCodec, PostgresqlCommand, make_postgresql_template},
         quarantine::{StatementIdentity, watch_quarantine},
         redo::{NetChange, decode_changes, encode_change},
+        remote::{AppendPipeline, AppendService, Appender, OpenCopy},
         result::PacketEncoder,
         routine::{ControlFlow, Links, Routine},
         routing::{
