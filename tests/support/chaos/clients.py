@@ -56,6 +56,8 @@ class Clients:
         self._attempted_change = -1
         self.counts: Counter[str] = Counter()
         self.errors: Counter[str] = Counter()
+        #: Each client's first error of each number that no fault explains.
+        self.unexpected: dict[tuple[str, int], str] = {}
         #: Where the statements ran, according to samples of the servers' digests.
         self.paths: Counter[str] = Counter()
 
@@ -129,7 +131,7 @@ class Clients:
                 except pymysql.MySQLError as error:
                     code = error.args[0]
                     if code not in _EXPECTED_ERRORS and not (code == 1114 and self._testbed.may_be_full):
-                        raise
+                        self.unexpected.setdefault((name, code), f"{time.strftime('%T')} {name}: {error!r}")
                     self._count(self.errors, str(code))
                     self._last_errors[name] = f"{time.strftime('%T')} {error}"
         except Exception as error:

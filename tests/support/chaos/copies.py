@@ -65,7 +65,7 @@ def _check_restore(
     testbed: Testbed, history: History, host: Host, command: Sequence[str], minimums: list[int], maximums: list[int]
 ) -> tuple[State, int]:
     """Restore and start a copy, and return the result of `check_all_rows`."""
-    directory = testbed.directory / "restored"
+    directory = testbed.directory / f"restored-{time.time_ns()}"
     with closing(Cluster(directory, readers=0, code=testbed.working_tree)) as copy:
         host.run(*command, "--target-dir", str(copy.data_dir))
         copy.start(timeout_s=testbed.timeout_s)

@@ -27,6 +27,10 @@ def build_hosts_prefix(hosts_file: Path) -> list[str]:
     return ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts_file)]
 
 
+class CommandError(AssertionError):
+    """A command of the product has failed."""
+
+
 class Host:
     """One machine. `environment` is added to that of its processes, and `hosts_file` is their /etc/hosts."""
 
@@ -72,7 +76,8 @@ class Host:
 
     def run(self, *arguments: str) -> str:
         done = self.cli(*arguments)
-        assert done.returncode == 0, done.stderr
+        if done.returncode:
+            raise CommandError(done.stderr)
         return done.stdout
 
     def status(self) -> dict[str, Any] | None:
