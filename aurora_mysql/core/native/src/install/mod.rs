@@ -24,6 +24,8 @@ pub use target::Target;
 /// With this much uncollected, records wait for the event loop.
 const MAX_UNCOLLECTED_ROWS: usize = 50_000;
 const MAX_UNCOLLECTED_BYTES: usize = 16 << 20;
+/// A reader waits this many intervals, because it has no binary log or throttle, and collects at each heartbeat anyway.
+const READER_INTERVALS: u32 = 10;
 /// A timer of zero would never expire.
 const NO_DELAY: Duration = Duration::from_nanos(1);
 
@@ -131,7 +133,7 @@ impl Installer {
                 break;
             }
         }
-        self.schedule_collection(&mut state);
+        self.schedule_collection(&mut state, 1);
     }
 
     /// Installs the record after the visible LSN, or skips an earlier one. Returns false if Python must ingest it.
@@ -143,7 +145,7 @@ impl Installer {
         }
         let is_next = record.lsn.0 - 1 == visible_lsn.0;
         let is_installed = is_next && !state.is_backlogged && state.try_install(shared, record).is_ok();
-        self.schedule_collection(&mut state);
+        self.schedule_collection(&mut state, READER_INTERVALS);
         is_installed
     }
 
@@ -178,11 +180,11 @@ impl Installer {
         !state.waiting.is_empty()
     }
 
-    fn schedule_collection(&self, state: &mut State) {
+    fn schedule_collection(&self, state: &mut State, intervals: u32) {
         let batch = &state.uncollected;
         let is_large = batch.rows >= MAX_UNCOLLECTED_ROWS / 8 || batch.size_bytes >= MAX_UNCOLLECTED_BYTES / 8;
         let is_urgent = is_large || !state.waiting.is_empty();
-        let delay = if is_urgent { NO_DELAY } else { state.options.collect_interval.max(NO_DELAY) };
+        let delay = if is_urgent { NO_DELAY } else { (state.options.collect_interval * intervals).max(NO_DELAY) };
         if (is_urgent || !batch.records.is_empty()) && state.timer_delay.is_none_or(|earlier| delay < earlier) {
             state.timer_delay = Some(delay);
             self.set_timer(delay);
