@@ -34,6 +34,7 @@ from aurora_mysql.redo.frames import (
     read_frame,
 )
 from aurora_mysql.storage.copies.spilled_records import SpilledRecords
+from aurora_mysql.util.timers import compute_aligned_delay_s
 
 log = logging.getLogger(__name__)
 
@@ -172,7 +173,8 @@ class RedoStreamServer:
         self._update_catching_up()
         if not followers:
             return
-        self._status_timer = asyncio.get_running_loop().call_later(_STATUS_INTERVAL_S, self._send_status)
+        delay_s = compute_aligned_delay_s(_STATUS_INTERVAL_S)
+        self._status_timer = asyncio.get_running_loop().call_later(delay_s, self._send_status)
         frames = encode_frame(READ_VIEWS, self.list_oldest_views())
         if self.sends_progress:
             frames += encode_frame(PROGRESS, {name: one.visible_lsn for name, one in followers.items()})

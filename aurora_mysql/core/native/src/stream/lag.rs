@@ -7,12 +7,12 @@ pub const MIN_LAG_MS: f64 = 0.01;
 /// The routing endpoint bypasses a reader that lags by more than this, even for a session that accepts old data.
 pub const MAX_LAG_MS: u32 = 1000;
 const MAX_SAMPLES: usize = 10_000;
-/// This is the time of five heartbeats.
+/// Even an idle writer sends about two heartbeats in this time.
 const SILENCE_US: i64 = 500_000;
 
 /// Keeps the current lag and the newest samples.
 ///
-/// After a few missed heartbeats, the lag is the time since this reader was last in sync, so a broken stream shows as
+/// After missed heartbeats, the lag is the time since this reader was last in sync, so a broken stream shows as
 /// growing lag. Times are Unix microseconds: `now_us` by this machine's clock, all others by the writer's.
 #[derive(Default)]
 pub struct LagMeter {

@@ -21,6 +21,10 @@ use crate::wire::msgpack::Token;
 use crate::wire::socket::Event;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// This applies after `IDLE_AFTER` without redo. Readers report a growing lag after 500 ms of silence. It is a little more
+/// than half the interval of `send_status`, so that exactly one heartbeat falls between two of those.
+const IDLE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(260);
+const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// The minimum interval between flushes. Each one wakes every reader, and costs the writer a system call for each.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 /// After a SYNC, reads may be waiting for each commit, so redo is flushed without that interval for this long.
@@ -47,7 +51,7 @@ pub struct Limits {
     pub frame_bytes: usize,
 }
 
-/// Decides when records are flushed.
+/// Decides when records are flushed, and how often heartbeats are sent.
 struct Pace {
     next_flush: Instant,
     prompt_until: Instant,
@@ -57,6 +61,10 @@ impl Pace {
     /// Returns the time until which records wait, or `None` if they are flushed at once.
     fn find_delay(&self, now: Instant) -> Option<Instant> {
         (self.prompt_until <= now && now < self.next_flush).then_some(self.next_flush)
+    }
+
+    fn choose_heartbeat_interval(&self, now: Instant) -> Duration {
+        if now < self.next_flush + IDLE_AFTER { HEARTBEAT_INTERVAL } else { IDLE_HEARTBEAT_INTERVAL }
     }
 
     fn record_flush(&mut self, now: Instant) {
@@ -278,6 +286,7 @@ impl Sender {
             return has_table_locks;
         }
         state.pace.record_flush(now);
+        state.next_heartbeat = state.next_heartbeat.min(now + HEARTBEAT_INTERVAL);
         if pending.skipped_lsn.is_some() {
             state.skipped.extend(state.followers.drain(..).map(|it| (it.status.id, it.status.visible_lsn)));
         }
@@ -356,7 +365,7 @@ impl Sender {
             !state.faults.should_fail(&follower.status.id)
         });
         if is_heartbeat_due {
-            state.next_heartbeat = now + HEARTBEAT_INTERVAL;
+            state.next_heartbeat = now + state.pace.choose_heartbeat_interval(now);
             let head =
                 [Token::Array(4), Token::Int(vdl.into()), Token::Int(self.epoch.into()), Token::Int(time_us.into())];
             state.broadcast(frames::encode(HEARTBEAT, &head, &state.topology).into());
