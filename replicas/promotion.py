@@ -19,17 +19,13 @@ log = logging.getLogger(__name__)
 
 
 class _VolumeListener:
-    """Forwards the volume's VDL and state callbacks to the commit log on the event loop."""
+    """Forwards the volume's changes of state to the commit log on the event loop."""
 
     def __init__(self, on_fenced: Callable[[str], None]) -> None:
         self._loop = asyncio.get_running_loop()
         self._on_fenced = on_fenced
         self._state: VolumeState | None = None
         self._commit_log: CommitLog | None = None
-
-    def vdl_advanced(self, vdl: int) -> None:
-        if self._commit_log is not None:  # nothing is appended before the commit log exists
-            self._commit_log.vdl_advanced(vdl)
 
     def state_changed(self, state: VolumeState) -> None:
         self._loop.call_soon_threadsafe(self._handle_state, state)
@@ -80,7 +76,6 @@ async def promote(
             data_dir,
             layout,
             cluster_id,
-            on_vdl=listener.vdl_advanced,
             on_state=listener.state_changed,
             min_epoch=min_epoch,
             options=options,

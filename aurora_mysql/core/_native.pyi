@@ -8,6 +8,7 @@ from _typeshed import HasFileno
 from aurora_mysql.core.programs.writes import Operation, Request
 from aurora_mysql.core.types import (
     CollationRules,
+    CommitOutcome,
     LinkOptions,
     LockMode,
     NativeState,
@@ -260,7 +261,7 @@ class Installer:
         | None
     ):
         """Return the fields of a `CommitBatch` with the uncollected records, if there are any."""
-    def take_waiting(self) -> list[tuple[int, int, object]]:
+    def take_waiting(self) -> list[tuple[int, int, Any]]:
         """Return the LSN, the epoch, and the payload or Python's object of each record that is not visible yet."""
     def report_visible(self) -> None:
         """Install the records that have arrived during a pause, and finish the commits that are now visible."""
@@ -354,12 +355,62 @@ class Counters:
     def raise_to(self, table: int, next: int) -> None: ...
     def record_stored(self, table: int, value: int) -> None: ...
     def get_highest_stored(self, table: int) -> int: ...
+    def record_logged(self, table: int, next: int) -> None: ...
+    def list_unlogged(self, tables: Sequence[int]) -> list[tuple[int, int]]: ...
     def record_explicit(self, table: int, value: int, initial: int) -> None: ...
     def release(self, table: int, first: int, end: int) -> None: ...
     def is_checked(self, table: int) -> bool: ...
     def mark_checked(self, table: int) -> None: ...
     def reset_checks(self) -> None: ...
     def forget(self, table: int) -> None: ...
+
+@final
+class Throttle:
+    """Paces commits. Times are monotonic."""
+
+    def __init__(self) -> None: ...
+    @property
+    def throttled_s(self) -> float: ...
+    def set_row_s(self, row_s: float) -> None:
+        """Set the time that each committed row takes up."""
+    def set_table_row_s(self, table: int, row_s: float) -> None:
+        """Set an additional time for the rows of one table."""
+    def add(self, table: int, rows: int, now_s: float) -> None: ...
+    def get_delay_s(self, now_s: float) -> float: ...
+
+@final
+class CommitPipeline:
+    """Queues all commits of one term as the writer. A *ticket* identifies a group, or one of Python's commits."""
+
+    def __init__(
+        self, core: Core, log: VolumeLog, throttle: Throttle, last_time_us: int, bounds_s: Sequence[float]
+    ) -> None: ...
+    def close(self) -> None:
+        """Fail the commits that are not known to be durable, and all later ones."""
+    def set_stream(self, sender: RedoSender) -> None: ...
+    def set_binlog(self, fields: tuple[int, int, bytes] | None) -> None:
+        """Give the binary log's state table, its next GTID and an empty annotation, or None if the log is off."""
+    def set_admitting(self, is_admitting: bool) -> None:
+        """Choose whether sessions may commit in the core. Python repeats the commands of those that may not."""
+    def set_writable(self, is_writable: bool, has_full_disks: bool) -> None:
+        """Without a write quorum, hold commits back from the log, or fail them if full disks are the cause."""
+    def reserve(self, gtid_count: int) -> tuple[int, int, dict[int, int]]:
+        """Return a commit's ticket, time and GTID counter. Later commits wait until it is appended or cancelled."""
+    def append(self, ticket: int, commit: object, payloads: Sequence[bytes], needs_python: bool) -> None: ...
+    def cancel(self, ticket: int) -> None: ...
+    def flush(self) -> None:
+        """Log the next group, unless it must wait for an earlier one or for the throttle."""
+    def watch_all(self) -> list[int]:
+        """Have :meth:`poll` report all pending commits that have not timed out, and return their tickets."""
+    def time_out(self, timeout_s: float) -> None: ...
+    def poll(self) -> tuple[list[tuple[int, CommitOutcome, int, list[int]]], bool]:
+        """Return the ticket, outcome, LSN and unanswered sessions of each notice, and whether a commit is slow."""
+    @property
+    def is_throttled(self) -> bool: ...
+    @property
+    def appended_count(self) -> int: ...
+    def get_durations(self) -> tuple[list[int], float]:
+        """Return the number of commits in each bucket of `bounds_s`, and their total time."""
 
 @final
 class Core:
@@ -400,15 +451,8 @@ class Core:
     def list_transactions(self) -> list[Transaction]: ...
     def list_writers(self, table: int) -> list[Transaction]:
         """Return the transactions that may have uncommitted rows in a table."""
-    def take_commits(self) -> tuple[list[int], float, int, list[tuple[int, _NetChanges]], bytes]:
-        """Return the next group's sessions, total queue time, number of effective transactions, changes and history.
-
-        Later, finish the group or take another one.
-        """
-    def clear_commits(self) -> list[int]:
-        """Empty the commit queue, and return its sessions, which Python must take back."""
-    def finish_commits(self, sessions: Sequence[int], lsn: int) -> list[tuple[int, bytes]]:
-        """Release a visible group's locks and respond. Return the responses for sockets that the core doesn't have."""
+    def finish_commit(self, session: int) -> bytes | None:
+        """End the transaction and return the response, if the commit is visible and the event loop has the socket."""
     def take_records(self) -> list[RecordFields]: ...
     def take_totals(self) -> list[tuple[RecordFields, _NativeTotals]]:
         """Return the slowest execution and the totals of each statement that has run without a record."""
@@ -499,7 +543,7 @@ class Transaction:
     def fits_in_memory(self, size_bytes: int) -> bool: ...
     def read_history(self, start: int, size_bytes: int) -> tuple[bytes, int | None]:
         """Return about `size_bytes` of the encoded history, and where the rest starts."""
-    def publish_key_changes(self) -> None: ...
+    def publish_key_changes(self, lsn: int) -> None: ...
     def deactivate(self) -> None:
         """End the read view. The locks and rows stay."""
     def end(self) -> bool:

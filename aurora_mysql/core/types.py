@@ -191,6 +191,8 @@ class NativeRecord(NamedTuple):
 RecordFields = tuple[Any, Any, str | _Row, float, float, float, int, int]
 #: What the statement of a native session is doing.
 NativeState = Literal["running", "lock_wait", "page_wait", "commit_queued", "committing"]
+#: A "stalled" commit has timed out in the log, and gets another outcome later. An "unwritten" one has timed out before.
+CommitOutcome = Literal["visible", "stalled", "unwritten", "fenced", "disks_full", "malformed"]
 
 
 class NativeTotals(NamedTuple):
@@ -282,8 +284,8 @@ class Departure(NamedTuple):
     #: The fields of `Effects`.
     effects: tuple[int, int, int | None, int | None, int, object, int]
     transaction: Transaction | None
-    #: The response and the record of a statement whose commit is in flight.
-    commit: tuple[bytes, RecordFields] | None
+    #: The ticket, the response and the record of a statement whose commit is in flight.
+    commit: tuple[int, bytes, RecordFields] | None
     #: The error number and the record of a statement whose lock wait has failed. It has no response yet.
     failed: tuple[int, RecordFields] | None
     #: Decrypted packets, or a link's frames, whose commands have had no effect.

@@ -49,10 +49,10 @@ class AutoIncrement:
 
     def __init__(self, packed: bytes | None) -> None:
         """Restore the counters from `packed`, which :meth:`encode_if_changed` produced for the DuckDB file."""
-        self._logged: dict[int, int] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
+        logged: dict[int, int] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
         self.counters = Counters()
-        for table_id, value in self._logged.items():
-            self.counters.raise_to(table_id, value)
+        for table_id, value in logged.items():
+            self.counters.record_logged(table_id, value)
         #: The next hidden key of tables that don't take them from their counters. It is not logged.
         self._next_separate_key: dict[int, int] = {}
         self._is_packed = True
@@ -154,22 +154,12 @@ class AutoIncrement:
         return self.counters.get(table.id) or max(table.auto_increment, 1)
 
     def unlogged_counters(self, table_ids: Iterable[int]) -> dict[int, int]:
-        """Return the counters of these tables that the next commit must log.
-
-        A counter counts as logged only once its commit is durable, since concurrent commits can't rely on one that may
-        fail.
-        """
-        counters = {}
-        for table_id in table_ids:
-            value = self.counters.get(table_id)
-            if value and self._logged.get(table_id) != value:
-                counters[table_id] = value
-        return counters
+        """Return the counters of these tables that the next commit must log."""
+        return dict(self.counters.list_unlogged(list(table_ids)))
 
     def record_commit(self, commit: Commit | CommitBatch) -> None:
         for table_id, value in commit.counters.items():
-            self.counters.raise_to(table_id, value)
-            self._logged[table_id] = max(value, self._logged.get(table_id, 0))
+            self.counters.record_logged(table_id, value)
             self._is_packed = False
 
     def apply_table_option(self, table: Table) -> None:
@@ -178,7 +168,6 @@ class AutoIncrement:
 
     def forget(self, table_id: int) -> None:
         self.counters.forget(table_id)
-        self._logged.pop(table_id, None)
         self._next_separate_key.pop(table_id, None)
 
     def encode_if_changed(self) -> bytes | None:

@@ -6,9 +6,10 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from aurora_mysql.core._native import CommitPipeline, Throttle
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.rowstore.row_store import RowStore
-from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
+from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, compute_row_s
 from aurora_mysql.engine.waits import Wait, Waiting, WaitingSession
 
 
@@ -33,6 +34,11 @@ class Backpressure:
         """Return the largest backlog of DuckDB, the row store and the readers, as a share of its limit."""
         of_readers = min(self.get_reader_pressure(), MAX_READER_PRESSURE)
         return max(self._apply_queue.pressure, self._row_store.file.pressure, of_readers)
+
+    def apply_to(self, pipeline: CommitPipeline) -> None:
+        """Give the core the admitted rate. While a store has no room, it leaves commits to :meth:`wait_to_commit`."""
+        self._throttle.set_row_s(compute_row_s(self.get_pressure()))
+        pipeline.set_admitting(self.has_capacity)
 
     async def wait_to_commit(self, session: WaitingSession) -> None:
         """Wait for the throttle, and until both stores have room."""

@@ -6,7 +6,6 @@ The collector feeds it, so it misses no kind of write. The commits stay encoded,
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -14,9 +13,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import Throttle
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import CommitAssembler
@@ -67,6 +66,10 @@ class ChangeLog:
     def is_half_full(self) -> bool:
         return self._size_bytes > self._max_bytes // 2
 
+    def set_row_s(self, row_s: float) -> None:
+        self.row_s = row_s
+        self._throttle.set_table_row_s(self._keys.table.id, row_s)
+
     def add(self, batch: CommitBatch) -> None:
         table_id = self._keys.table.id
         _, upserts, _, deletes = batch.tables.get(table_id, (0, 0, 0, 0))
@@ -74,7 +77,6 @@ class ChangeLog:
         if self.has_overflowed or not rows:
             return
         self.rows += rows
-        self._throttle.charge(rows * self.row_s, time.monotonic())
         is_large_commit = isinstance(batch.source, Commit) and is_large(batch.source)
         for lsn, _, parts, size_bytes in batch.list_records(tables=[table_id]):
             self._commits.append(_Logged(lsn, parts, size_bytes, is_large_commit))
@@ -159,6 +161,7 @@ class ChangeLogs:
         try:
             yield log
         finally:
+            log.set_row_s(0.0)
             self._logs.remove(log)
 
     def add(self, batch: CommitBatch) -> None:

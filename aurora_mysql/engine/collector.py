@@ -6,7 +6,6 @@ import asyncio
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
 
 from aurora_mysql.core._native import Core, Installer
 from aurora_mysql.redo.batch import CommitBatch
@@ -48,8 +47,6 @@ class Collector:
         self._has_failed = False
         #: Each is called with every batch, once Python's state has it.
         self.listeners: list[Callable[[CommitBatch], None]] = []
-        #: Returns the commit and its parts for an object that Python has passed through the log.
-        self.prepare: Callable[[Any], tuple[Commit, Sequence[bytes]]] = lambda pair: pair
         #: The net effect of the commits that this instance has written.
         self.rows_inserted = self.rows_updated = self.rows_deleted = 0
 
@@ -128,12 +125,12 @@ class Collector:
         for listener in self.listeners:
             listener(batch)
 
-    def _decode(self, lsn: int, epoch: int, content: object) -> CommitBatch:
+    def _decode(self, lsn: int, epoch: int, content: bytes | tuple[Commit, Sequence[bytes]]) -> CommitBatch:
         if isinstance(content, bytes):
             decoded = CommitAssembler().feed(Record(lsn, epoch, True, content))
             assert decoded is not None
             return CommitBatch.of(decoded, [content])
-        commit, parts = self.prepare(content)
+        commit, parts = content
         commit.lsn = lsn
         commit.epoch = epoch
         return CommitBatch.of(commit, parts)

@@ -1,40 +1,40 @@
-"""The writer's commit pipeline: append to the volume, wait for the VDL, then make visible, in LSN order."""
+"""Python's side of the core's commit pipeline: its own commits, the policy for all commits, and their errors."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import threading
 import time
-from collections import deque
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, TypeVar
 
-from aurora_mysql.core._native import Rows
+from aurora_mysql.core._native import CommitPipeline, Rows, Throttle, VolumeLog
+from aurora_mysql.core.types import CommitOutcome
 from aurora_mysql.engine.client_session import ClientSession
+from aurora_mysql.engine.collector import Collector
+from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.errors import ER, FencedError, QuorumLostError, StorageError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.batch import CommitBatch
-from aurora_mysql.redo.codec import encode_commit, encode_large_commit
+from aurora_mysql.redo.codec import encode_changes, encode_commit, encode_large_commit
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.large_body import CompressedChanges
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.redo.spilled_changes import is_spilled
 from aurora_mysql.util.gil import yield_gil
-from aurora_mysql.util.histogram import DurationHistogram
+from aurora_mysql.util.histogram import BOUNDS_S, DurationHistogram
 
 log = logging.getLogger(__name__)
 
+_T = TypeVar("_T")
 
 #: A commit with more rows or bytes is encoded on another thread, so that it doesn't block the event loop.
 MAX_INLINE_ENCODED_ROWS = 10_000
 _MAX_INLINE_ENCODED_BYTES = 2 << 20
-#: A batch with this many commits is appended without waiting for more.
-FULL_BATCH_COMMITS = 16
-#: How often per commit timeout the quorum's progress is checked while commits wait.
-_CHECKS_PER_TIMEOUT = 10
 
 
 class WritableVolume(Protocol):
@@ -52,7 +52,8 @@ class WritableVolume(Protocol):
     @property
     def spare_bytes(self) -> int | None: ...
 
-    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]: ...
+    @property
+    def log(self) -> VolumeLog: ...
 
     def has_room(self, size_bytes: int) -> bool: ...
 
@@ -64,29 +65,11 @@ Done = Callable[[Exception | None], None]
 
 
 @dataclass(slots=True)
-class InFlight:
-    """Holds a commit that is not durable yet.
+class _Waiters:
+    """Holds the callbacks for one ticket. Those in `finish` get the LSN, or 0 after a failure, and release locks."""
 
-    `parts` are its encoded records, the last of which has `commit.lsn`. `done` is None once it has been called.
-    `begun_s` is the :func:`time.perf_counter` value at the request. The event loop must not read `SpilledRecords`.
-    """
-
-    commit: Commit
-    parts: Sequence[bytes]
-    finish: Callable[[], None] | None = None
-    done: Done | None = field(default=None, repr=False)
-    begun_s: float = field(default_factory=time.perf_counter)
-    #: The native core logs several transactions as one commit.
-    transactions: int = 1
-
-    def notify(self, error: Exception | None) -> None:
-        """Call the completion callback once. Its failure must not prevent the other commits' callbacks."""
-        done, self.done = self.done, None
-        if done is not None:
-            try:
-                done(error)
-            except Exception:
-                log.exception("the completion callback of commit %d failed", self.commit.lsn)
+    finish: list[Callable[[int], None]] = field(default_factory=list)
+    done: list[Done] = field(default_factory=list)
 
 
 class BinlogHooks(Protocol):
@@ -94,6 +77,10 @@ class BinlogHooks(Protocol):
 
     #: The table of the rows that :meth:`annotate` adds.
     table_id: int
+    #: The first untagged GTID that the core assigns.
+    first_gtid: int
+    #: The value of the row that precedes a piece of write history.
+    empty_annotation: bytes
 
     def annotate(self, commit: Commit, ctx: ClientSession) -> None:
         """Add what only the committing session knows, such as the text of a schema change."""
@@ -103,58 +90,51 @@ class BinlogHooks(Protocol):
         """Return the change with which a commit carries a piece of its write history. Any thread may call this."""
         ...
 
-    def assign_gtids(self, commit: Commit) -> None:
-        """Number a commit. Calls are in the order of the log."""
+    def assign_tagged_gtids(self, commit: Commit) -> int:
+        """Number a commit that has a tag, and return how many untagged GTIDs it needs. Calls are in log order."""
         ...
 
     def add_durable(self, batch: CommitBatch) -> None: ...
 
 
 class CommitLog:
-    """Makes commits visible (`on_durable`) in LSN order, when the VDL has reached them.
-
-    A batch costs one sync on each copy, whatever its size. The commits of successive event loop iterations therefore
-    form one batch, which ends at the first iteration without a new commit. If the last batch had one commit and is
-    durable, the next commit is appended immediately, so that a single session doesn't wait.
+    """Belongs to the event loop, which takes no part in a successful commit of a session on a core thread.
 
     A commit times out when the write quorum has made no progress for `timeout_s` while it waited, however long it has
-    waited in all. Commits for which the volume's queue has no room wait here in order, at most one per session.
-    The records of a large commit are in a temporary file in `directory`.
+    waited in all. The records of a large commit are in a temporary file in `directory`.
     """
 
     def __init__(
         self,
         volume: WritableVolume,
+        sessions: NativeSessions,
+        collector: Collector,
+        throttle: Throttle,
         *,
         timeout_s: float,
-        on_durable: Callable[[list[InFlight]], None],
-        last_time_us: int = 0,
-        directory: Path | None = None,
+        directory: Path,
     ) -> None:
-        self._volume, self._directory = volume, directory
+        self.pipeline = CommitPipeline(sessions.core, volume.log, throttle, collector.commit_time_us, BOUNDS_S)
+        self._volume = volume
+        self._sessions = sessions
+        self._collector = collector
+        self._throttle = throttle
         self._timeout_s = timeout_s
-        self._on_durable = on_durable
+        self._directory = directory
         self._loop = asyncio.get_running_loop()
-        self._thread = threading.get_ident()
-        self._gathered: list[InFlight] = []
-        self._seen = 0
-        #: The last batch held one commit.
-        self._alone = False
-        self._in_flight: deque[InFlight] = deque()
-        self._blocked: deque[InFlight] = deque()
-        #: When the quorum was last seen to advance, by the clock of `InFlight.begun_s`.
+        self._waiters: defaultdict[int, _Waiters] = defaultdict(_Waiters)
+        #: When the quorum was last seen to advance, on the monotonic clock.
         self._progress_s = 0.0
-        self._timer: asyncio.TimerHandle | None = None
         self._writable = asyncio.Event()
         self._writable.set()
         self._full = False
-        self._fenced: FencedError | None = None
-        self._announced = volume.vdl
-        self._last_time_us = last_time_us
+        self._is_fenced = False
         self.binlog: BinlogHooks | None = None
-        self.commits = 0
-        #: From the request until the commit is durable and visible.
-        self.durations = DurationHistogram()
+
+    @property
+    def durations(self) -> DurationHistogram:
+        """The times from a request until its commit is durable and visible."""
+        return DurationHistogram(*self.pipeline.get_durations())
 
     @property
     def epoch(self) -> int:
@@ -170,37 +150,33 @@ class CommitLog:
             self.binlog.annotate(commit, ctx)
         return commit
 
-    def vdl_advanced(self, vdl: int) -> None:
-        """Called by the volume, on the loop's thread or one of its own, and never within :meth:`append_group`."""
-        if threading.get_ident() != self._thread:
-            self._loop.call_soon_threadsafe(self._release, vdl)
-            return
-        try:
-            self._release(vdl)
-        except Exception as error:  # the volume must continue with its other callbacks
-            self._loop.call_exception_handler({"message": f"commits up to {vdl} are not visible", "exception": error})
+    def set_binlog(self, binlog: BinlogHooks | None) -> None:
+        """Start or stop numbering commits."""
+        if binlog is not self.binlog:
+            self.binlog = binlog
+            fields = None if binlog is None else (binlog.table_id, binlog.first_gtid, binlog.empty_annotation)
+            self.pipeline.set_binlog(fields)
 
     def writable_changed(self, writable: bool, *, full: bool = False) -> None:
         """Record, on the event loop, whether the volume has a write quorum, and whether `full` disks are the cause."""
         self._full = full
+        self.pipeline.set_writable(writable, full)
         if writable:
             self._writable.set()
         else:
             self._writable.clear()
 
     def fenced(self) -> None:
-        """Fail all pending commits, on the event loop, because a newer writer decides their outcome."""
-        self._fenced = FencedError("a newer writer has taken over")
-        items = [*self._in_flight, *self._blocked, *self._gathered]
-        self._in_flight.clear()
-        self._blocked.clear()
-        self._gathered.clear()
-        _fail(items, lambda: mysql_error(ER.READ_ONLY_MODE))
+        """Complete the durable commits, and fail all others, because a newer writer decides their outcome."""
+        self._is_fenced = True
+        self.pipeline.close()
+        self._collector.drain()
+        self.poll()
 
     async def commit(
         self, commit: Commit, finish: Callable[[], None] | None = None, *, ignores_size_limit: bool = False
     ) -> int:
-        """Make `commit` durable and visible; returns its LSN. `finish` runs on the loop at the moment it is visible
+        """Make `commit` durable and visible; returns its LSN. `finish` runs on the loop once it is decided
         (lock release), whether or not the caller still waits. `ignores_size_limit` is for a prepared transaction,
         whose rows the volume has already accepted.
 
@@ -227,10 +203,10 @@ class CommitLog:
                     raise mysql_error(ER.RECORD_FILE_FULL, "binary log")
             if not self._writable.is_set():
                 await self._wait_writable()
-            if self._fenced is not None:
+            if self._is_fenced:
                 raise mysql_error(ER.READ_ONLY_MODE)
             future: asyncio.Future[None] = self._loop.create_future()
-            self.enqueue(InFlight(commit, [], finish, _make_resolver(future)), changes)
+            self.submit(commit, finish, _make_resolver(future), changes)
         except BaseException:
             if finish is not None:
                 finish()
@@ -252,112 +228,86 @@ class CommitLog:
     @property
     def accepts_without_waiting(self) -> bool:
         """Whether :meth:`submit` may be called: there is a write quorum and room for rows, and no newer epoch."""
-        return self._fenced is None and self._writable.is_set() and self._volume.may_grow
+        return not self._is_fenced and self._writable.is_set() and self._volume.may_grow
 
-    def submit(self, commit: Commit, finish: Callable[[], None] | None, done: Done) -> None:
-        """Queue a commit without waiting. The commit must not be large, and :attr:`accepts_without_waiting` true.
+    def submit(
+        self, commit: Commit, finish: Callable[[], None] | None, done: Done, changes: CompressedChanges | None = None
+    ) -> None:
+        """Queue a commit without waiting. A large one must come with its encoded `changes`.
 
-        `done` is called in a later iteration of the event loop. Except after error 1180, all commits that became
-        durable with this one are then visible, and their `finish` callbacks have run.
+        `done` is called in a later iteration of the event loop, and after `finish` unless the outcome is still open.
 
         Raises:
             TypeError: a row has something that is not a storage value; neither is called then.
         """
-        self.enqueue(InFlight(commit, [], finish, done))
+        rows = encode_changes(commit.changes) if changes is None else None
+        gtid_count = 0 if self.binlog is None else self.binlog.assign_tagged_gtids(commit)
+        ticket, commit.commit_time_us, gtid_counter = self.pipeline.reserve(gtid_count)
+        try:
+            commit.counters.update(gtid_counter)
+            parts = encode_commit(commit, rows) if changes is None else encode_large_commit(commit, changes)
+            self.pipeline.append(ticket, commit, parts, commit.schema is not None or changes is not None)
+        except BaseException:
+            self.pipeline.cancel(ticket)
+            raise
+        self.follow(ticket, partial(self._finish_own, commit, finish), done)
 
-    def enqueue(self, item: InFlight, changes: CompressedChanges | None = None) -> None:
-        """Encode a commit and queue it as :meth:`submit` does. `changes` are its encoded rows, if known."""
-        commit = item.commit
-        # Times increase with LSNs even if the clock goes back, so the commits before a time are a prefix of the log.
-        commit.commit_time_us = self._last_time_us = max(time.time_ns() // 1000, self._last_time_us + 1)
-        if self.binlog is not None:
-            self.binlog.assign_gtids(commit)
-        item.parts = encode_commit(commit) if changes is None else encode_large_commit(commit, changes)
-        self._gathered.append(item)
-        if len(self._gathered) > 1:
-            return
-        if self._alone and not self._in_flight:
-            self._append_gathered()
-            return
-        self._seen = 0
-        self._loop.call_soon(self._end_iteration)
+    def _finish_own(self, commit: Commit, finish: Callable[[], None] | None, lsn: int) -> None:
+        if lsn:
+            commit.lsn = lsn
+            commit.epoch = self.epoch
+            for change in commit.changes:
+                self._throttle.add(change.table_id, len(change.upserts) + len(change.deletes), time.monotonic())
+        if finish is not None:
+            finish()
 
-    def _end_iteration(self) -> None:
-        """Wait for another iteration if the last one has added a commit and the batch isn't full."""
-        count = len(self._gathered)
-        if self._seen < count < FULL_BATCH_COMMITS:
-            self._seen = count
-            self._loop.call_soon(self._end_iteration)
+    def follow(self, ticket: int, finish: Callable[[int], None], done: Done) -> None:
+        """Call `finish` with the LSN, or with 0 after a failure, once a commit is decided. `done` gets its result."""
+        waiters = self._waiters[ticket]
+        waiters.finish.append(finish)
+        waiters.done.append(done)
+
+    def poll(self) -> None:
+        """Handle the pipeline's notices."""
+        notices, has_slow_commit = self.pipeline.poll()
+        for notice in notices:
+            self._handle_notice(*notice)
+        if has_slow_commit:
+            now_s = time.monotonic()
+            if self._volume.has_quorum_advanced():
+                self._progress_s = now_s
+            if now_s - self._progress_s >= self._timeout_s:
+                self.pipeline.time_out(self._timeout_s)
+
+    def _handle_notice(self, ticket: int, outcome: CommitOutcome, lsn: int, session_ids: list[int]) -> None:
+        # The sessions are first, because one that leaves the core adds its callbacks to the ticket.
+        if outcome != "visible":
+            self._sessions.take_back(session_ids)
         else:
-            self._append_gathered()
-
-    def _append_gathered(self) -> None:
-        """Append the current batch to the volume."""
-        items, self._gathered = self._gathered, []
-        self._alone = len(items) == 1
-        self._blocked.extend(items if self._blocked else self._append(items))
-        if self._timer is None:
-            self._schedule_check()
-
-    def _append_blocked(self) -> None:
-        self._blocked = deque(self._append(list(self._blocked)))
-
-    def _append(self, items: list[InFlight]) -> list[InFlight]:
-        """Append `items` to the volume in order, and return those for which its queue has no room."""
-        while items:
-            try:
-                lsns = self._volume.append_group([item.parts for item in items])
-            except QuorumLostError:
-                break
-            except Exception as error:
-                self._loop.call_soon(_fail, items, _make_refusal(error))  # later: see submit
-                return []
-            for item, lsn in zip(items, lsns, strict=False):
-                item.commit.lsn, item.commit.epoch = lsn, self._volume.epoch
-                self._in_flight.append(item)
-            self.commits += len(lsns)
-            items = items[len(lsns) :]
-        return items
-
-    def _schedule_check(self) -> None:
-        self._timer = self._loop.call_later(self._timeout_s / _CHECKS_PER_TIMEOUT, self._check_progress)
-
-    def _check_progress(self) -> None:
-        """Time out the commits that have seen no progress for too long. Those in the volume stay in flight."""
-        self._timer = None
-        self._append_blocked()
-        if not self._blocked and all(item.done is None for item in self._in_flight):
+            for session_id in session_ids:
+                if (response := self._sessions.core.finish_commit(session_id)) is not None:
+                    _call_safely(self._sessions.clients[session_id].send_commit_response, response)
+        if (waiters := self._waiters.pop(ticket, None)) is None:
             return
-        self._schedule_check()
-        now_s = time.perf_counter()
-        if self._volume.has_quorum_advanced():
-            self._progress_s = now_s
-        expired_s = now_s - self._timeout_s
-        if self._progress_s > expired_s:
-            return
-        for item in self._in_flight:
-            if item.done is not None and item.begun_s <= expired_s:
-                reason = "the volume has lost its write quorum; the transaction commits when copies return"
-                item.notify(mysql_error(ER.ERROR_DURING_COMMIT, 5, reason))
-        unwritten = []
-        while self._blocked and self._blocked[0].begun_s <= expired_s:
-            unwritten.append(self._blocked.popleft())
-        _fail(
-            unwritten,
-            lambda: mysql_error(
-                ER.ERROR_DURING_COMMIT, 5, "the volume has lost its write quorum; nothing was committed"
-            ),
-        )
+        if outcome == "stalled":
+            self._waiters[ticket].finish = waiters.finish
+        else:
+            self._collector.collect()
+            for finish in waiters.finish:
+                _call_safely(finish, lsn if outcome == "visible" else 0)
+        for done in waiters.done:
+            _call_safely(done, _build_error(outcome))
 
     async def settled(self) -> None:
-        """Wait until all commits that are pending now have completed or failed."""
-        waiting: list[asyncio.Future[None]] = []
-        for item in (*self._in_flight, *self._blocked, *self._gathered):
-            if item.done is not None:
-                waiting.append(self._loop.create_future())
-                item.done = _chain_resolver(item.done, waiting[-1])
-        if waiting:
-            await asyncio.wait(waiting)
+        """Wait until all commits that are pending now have completed, failed or timed out."""
+        tickets = {*self.pipeline.watch_all(), *(ticket for ticket, waiters in self._waiters.items() if waiters.done)}
+        results: list[asyncio.Future[Exception | None]] = []
+        for ticket in tickets:
+            results.append(self._loop.create_future())
+            self._waiters[ticket].done.append(results[-1].set_result)
+        if results:
+            await asyncio.wait(results)
+        self._collector.collect()
 
     async def _wait_writable(self) -> None:
         if self._full:
@@ -370,27 +320,6 @@ class CommitLog:
             raise mysql_error(
                 ER.ERROR_DURING_COMMIT, 5, "the volume has no write quorum; nothing was committed"
             ) from None
-
-    def _release(self, vdl: int) -> None:
-        if vdl <= self._announced or self._fenced is not None:
-            return
-        self._announced = vdl
-        done: list[InFlight] = []
-        while self._in_flight and self._in_flight[0].commit.lsn <= vdl:
-            done.append(self._in_flight.popleft())
-        if not done:
-            return
-        if self._blocked:
-            self._loop.call_soon(self._append_blocked)
-        # A client that has its OK may read on a core thread at once, so the rows must be visible and unlocked first.
-        self._on_durable(done)
-        now_s = time.perf_counter()
-        for item in done:
-            self.durations.add(now_s - item.begun_s, item.transactions)
-            if item.finish is not None:
-                item.finish()
-        for item in done:
-            item.notify(None)
 
 
 def _adds_rows(commit: Commit, binlog: BinlogHooks | None) -> bool:
@@ -418,23 +347,29 @@ def is_large(commit: Commit) -> bool:
     return rows > MAX_INLINE_ENCODED_ROWS or size_bytes > _MAX_INLINE_ENCODED_BYTES
 
 
-def _make_refusal(error: Exception) -> Callable[[], Exception]:
-    """Return a function that builds the error for a client whose commit the volume has refused."""
-    if isinstance(error, FencedError):
-        return lambda: mysql_error(ER.READ_ONLY_MODE)
-    if isinstance(error, StorageError):
-        log.error("the volume refused a commit: %s", error)
-        return lambda: mysql_error(ER.RECORD_FILE_FULL, "redo log")
-    return lambda: error
+def _build_error(outcome: CommitOutcome) -> MySQLError | None:
+    match outcome:
+        case "visible":
+            return None
+        case "fenced":
+            return mysql_error(ER.READ_ONLY_MODE)
+        case "disks_full":
+            return mysql_error(ER.RECORD_FILE_FULL, "redo log")
+        case "stalled":
+            reason = "the volume has lost its write quorum; the transaction commits when copies return"
+        case "unwritten":
+            reason = "the volume has lost its write quorum; nothing was committed"
+        case "malformed":
+            reason = "the redo record can't be encoded; nothing was committed"
+    return mysql_error(ER.ERROR_DURING_COMMIT, 5, reason)
 
 
-def _fail(items: Sequence[InFlight], refusal: Callable[[], Exception]) -> None:
-    """Release the locks of commits that have failed or whose outcome is unknown, and notify their clients."""
-    for item in items:
-        if item.finish is not None:
-            item.finish()
-    for item in items:
-        item.notify(refusal())
+def _call_safely(callback: Callable[[_T], None], argument: _T) -> None:
+    """Call one commit's callback, whose failure must not prevent those of the others."""
+    try:
+        callback(argument)
+    except Exception:
+        log.exception("the completion callback of a commit has failed")
 
 
 def _make_resolver(future: asyncio.Future[None]) -> Done:
@@ -449,14 +384,3 @@ def _make_resolver(future: asyncio.Future[None]) -> Done:
             future.set_exception(error)
 
     return done
-
-
-def _chain_resolver(done: Done, future: asyncio.Future[None]) -> Done:
-    """Return a completion callback that resolves `future` and then calls `done`."""
-
-    def both(error: Exception | None) -> None:
-        if not future.done():
-            future.set_result(None)
-        done(error)
-
-    return both

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -18,7 +17,7 @@ import duckdb
 
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core import _native
-from aurora_mysql.core._native import Core
+from aurora_mysql.core._native import Core, Throttle
 from aurora_mysql.core._native import Table as NativeTable
 from aurora_mysql.core._native import Transaction as NativeTransaction
 from aurora_mysql.engine.auto_increment import AutoIncrement
@@ -32,13 +31,13 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
-from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume, is_large
+from aurora_mysql.engine.commit_log import CommitLog, WritableVolume
+from aurora_mysql.engine.core_notices import CoreNotices
 from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
 from aurora_mysql.engine.locks.manager import LockManager
-from aurora_mysql.engine.native_commits import NativeCommits
 from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.read_views import ReadViews
@@ -48,7 +47,6 @@ from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import BULK_ROWS, RowStore
 from aurora_mysql.engine.schema_changes import SchemaChanges
-from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.errors import ER, CheckpointBlockedError, StorageError, mysql_error
@@ -74,7 +72,7 @@ class Engine:
     `row_store`; `catalog` is the catalog at `visible_lsn`.
     """
 
-    native_commits: NativeCommits
+    core_notices: CoreNotices
 
     def __init__(
         self,
@@ -110,7 +108,7 @@ class Engine:
         #: Ids of the tables whose rows could not be applied. All access to them is refused.
         self.crashed = self._applier.crashed.ids
         self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
-        # One CPU is left for the event loop, which every commit needs.
+        # One CPU is left for the log's thread, which writes and installs every commit, and for the applier.
         threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
         self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
         self.native.core.limit_uncommitted_rows(options.uncommitted_limit_bytes)
@@ -134,8 +132,6 @@ class Engine:
         self.failure: Exception | None = None
         #: Raises an error for a session that may not write. The core declines writes while it is set.
         self.write_guard: Callable[[ClientSession], None] | None = None
-        #: Called on the loop with every batch of durable commits (the redo stream).
-        self.on_durable: Callable[[list[InFlight]], None] | None = None
         #: Called on the event loop with the variables that a commit has persisted; None is a removed value.
         self.on_persisted: Callable[[Mapping[str, Any]], None] | None = None
         #: Called on the event loop after a fatal error.
@@ -209,7 +205,7 @@ class Engine:
             failed_before=failed_before,
             redo=redo,
         )
-        engine.native_commits = NativeCommits(engine)
+        engine.core_notices = CoreNotices(engine)
         await engine.row_store.open()
         engine.collector.start()
         engine.apply_queue.start()
@@ -251,13 +247,6 @@ class Engine:
     def log(self) -> CommitLog | None:
         """The writer's commit log, or None on a reader."""
         return self._log
-
-    @property
-    def can_commit_now(self) -> bool:
-        """True if a small commit can go to the log without waiting."""
-        if self._log is None or not self._log.accepts_without_waiting or self.write_guard is not None:
-            return False
-        return self.backpressure.has_capacity and not self.global_read_lock.is_requested
 
     def set_write_guard(self, guard: Callable[[ClientSession], None] | None) -> None:
         self.write_guard = guard
@@ -328,6 +317,8 @@ class Engine:
         for table_id in self.crashed:
             self._publish_table(table_id, None)
         self.row_store.applied(batches)
+        if self._log is not None:
+            self.backpressure.apply_to(self._log.pipeline)
         self._publish()
 
     def _handle_failure(self, error: Exception) -> None:
@@ -373,7 +364,6 @@ class Engine:
 
     def _add_batch(self, batch: CommitBatch) -> None:
         """Add durable commits to both stores, and to all else that follows the log."""
-        earlier_rows = self.apply_queue.pending_rows
         if batch.counters:
             self.auto_increment.record_commit(batch)
         self.row_store.add(batch)
@@ -381,9 +371,7 @@ class Engine:
         if self._log is None:
             self.collector.installer.set_backlogged(not self.backpressure.has_capacity)
             return
-        self.throttle.add(
-            self.apply_queue.pending_rows - earlier_rows, self.backpressure.get_pressure(), time.monotonic()
-        )
+        self.backpressure.apply_to(self._log.pipeline)
         self.collector.count_written_rows(batch)
         self.change_logs.add(batch)
         if self._log.binlog is not None:
@@ -424,9 +412,10 @@ class Engine:
         self.row_store.become_writer()
         self._log = CommitLog(
             volume,
+            self.native,
+            self.collector,
+            self.throttle,
             timeout_s=self.options.commit_timeout_s,
-            on_durable=self._handle_durable,
-            last_time_us=self.last_commit_time_us,
             directory=self.directory,
         )
         self._publish()
@@ -436,21 +425,9 @@ class Engine:
         """Refuse writes from now on (the volume was closed or fenced)."""
         if self._log is not None:
             self.native.take_back_all()
-            self.collector.drain()
             self._log.fenced()
             self._log = None
             self._publish()
-
-    def _handle_durable(self, items: list[InFlight]) -> None:
-        for item in items:
-            commit = item.commit
-            is_plain = commit.schema is None and len(item.parts) == 1 and not is_large(commit)
-            self.collector.installer.install(
-                commit.lsn, commit.epoch, item.parts[0] if is_plain else (commit, item.parts)
-            )
-        self.collector.drain()
-        if self.on_durable is not None:
-            self.on_durable(items)
 
     # --- schema ----------------------------------------------------------------------------------------------
 
@@ -517,7 +494,7 @@ class Engine:
     async def close(self) -> None:
         """Roll back open transactions, stop the applier and close DuckDB."""
         self.native.take_back_all()
-        self.native_commits.close()
+        self.core_notices.close()
         for handle in self.transactions:
             await Transaction(self, NoSession(), handle).rollback()
         self.read_views.release_all()

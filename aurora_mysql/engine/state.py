@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Protocol
 
 from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.core._native import Throttle
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.backpressure import Backpressure
 from aurora_mysql.engine.client_session import ClientSession
@@ -31,7 +32,6 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.engine.rowstore.row_store import RowStore
-from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.util.threads import ThreadPool
 
 
@@ -77,8 +77,6 @@ class EngineState(Protocol):
     def commit_log(self) -> CommitLog: ...
     @property
     def log(self) -> CommitLog | None: ...
-    @property
-    def can_commit_now(self) -> bool: ...
     def check_write(self, ctx: ClientSession) -> None: ...
     def catalog_of(self, ctx: ClientSession) -> Catalog: ...
     def keys_of(self, table: Table) -> TableKeys: ...

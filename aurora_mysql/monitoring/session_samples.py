@@ -57,7 +57,8 @@ def sample_sessions(services: InstanceServices) -> list[SampledSession]:
 
 
 def _describe_native(engine: Engine, session_id: int, state: NativeState, native: NativeRecord) -> SampledSession:
-    record, is_throttled = expand_record(native), state == "commit_queued" and engine.native_commits.is_throttled
+    record = expand_record(native)
+    is_throttled = state == "commit_queued" and (log := engine.log) is not None and log.pipeline.is_throttled
     wait, account = (
         Wait.THROTTLING if is_throttled else _NATIVE_WAITS[state],
         (record.account.user, record.account.host),

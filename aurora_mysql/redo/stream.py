@@ -33,7 +33,6 @@ from aurora_mysql.redo.frames import (
     encode_frame_body,
     read_frame,
 )
-from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 from aurora_mysql.util.timers import compute_aligned_delay_s
 
 log = logging.getLogger(__name__)
@@ -126,13 +125,6 @@ class RedoStreamServer:
         for task in self._handshakes:
             task.cancel()
         await asyncio.gather(*self._handshakes, return_exceptions=True)
-
-    def publish(self, last_lsn: int, parts: Sequence[bytes]) -> None:
-        """Queue the records of a visible commit, which end at `last_lsn`. Call it in LSN order."""
-        if type(parts) is SpilledRecords:
-            self.sender.skip_to(last_lsn)
-        else:
-            self.sender.publish(last_lsn, parts)
 
     @property
     def followers(self) -> dict[str, Follower]:

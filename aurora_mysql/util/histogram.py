@@ -15,9 +15,9 @@ class DurationHistogram:
 
     __slots__ = ("_counts", "sum_s")
 
-    def __init__(self) -> None:
-        self._counts = [0] * (len(BOUNDS_S) + 1)
-        self.sum_s = 0.0
+    def __init__(self, counts: Sequence[int] = (0,) * (len(BOUNDS_S) + 1), sum_s: float = 0.0) -> None:
+        self._counts = list(counts)
+        self.sum_s = sum_s
 
     def add(self, seconds: float, times: int = 1) -> None:
         """Record a duration with the weight `times`."""

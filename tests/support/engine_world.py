@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import weakref
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +17,6 @@ from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
 from aurora_mysql.core.lock_names import Resource
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
-from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import make_normalizer
 from aurora_mysql.engine.locks.manager import LockManager, LockOwner
@@ -28,6 +28,7 @@ from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.bootstrap import bootstrap
+from tests.support.memory_log import MemoryLog
 
 OPTIONS = EngineOptions(memory_limit_bytes=256 << 20, duckdb_threads=1, query_threads=2, lock_wait_timeout_s=5.0)
 
@@ -59,33 +60,53 @@ LINES = Table(
 
 
 class MemoryVolume:
-    """A volume that only assigns LSNs. While `holding` is set, nothing becomes durable until :meth:`make_durable`."""
+    """A volume without disks. While `holding` is set, nothing becomes durable until :meth:`make_durable`."""
 
     epoch = 1
-    may_grow = True
     spare_bytes = None
 
-    def __init__(self) -> None:
-        self.vdl = 0
-        self.next = 0
-        self.holding = False
-        self.refuse: Exception | None = None
-        #: The maximum number of commits accepted per append.
-        self.max_batch: int | None = None
+    def __init__(self, max_queued_bytes: int = 1 << 40) -> None:
+        self._max_queued_bytes = max_queued_bytes
         #: Whether the copies are making progress on held commits.
         self.is_advancing = False
-        self.log: Any = None
 
-    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]:
-        if self.refuse is not None:
-            raise self.refuse
-        lsns = []
-        for parts in commits[: self.max_batch]:
-            self.next += len(parts)
-            lsns.append(self.next)
-        if not self.holding:
-            asyncio.get_running_loop().call_soon(self.make_durable, self.next)
-        return lsns
+    def attach(self, engine: Engine) -> None:
+        """Make `engine` the writer, with a new log that starts at its LSN."""
+        self.memory = MemoryLog(vdl=engine.visible_lsn, max_queued_bytes=self._max_queued_bytes, is_automatic=True)
+        weakref.finalize(self, self.memory.close).atexit = False
+        self.log = self.memory.log
+        self.commit_log = engine.become_writer(self)
+
+    @property
+    def vdl(self) -> int:
+        return self.log.vdl
+
+    @property
+    def next(self) -> int:
+        return self.log.last_lsn
+
+    @property
+    def holding(self) -> bool:
+        return not self.memory.is_automatic
+
+    @holding.setter
+    def holding(self, value: bool) -> None:
+        self.memory.is_automatic = not value
+
+    @property
+    def may_grow(self) -> bool:
+        return self.log.may_grow
+
+    @may_grow.setter
+    def may_grow(self, value: bool) -> None:
+        self.log.set_room(1 << 60 if value else 0)
+
+    def refuse(self, *, is_full: bool) -> None:
+        """Lose the write quorum just after Python has admitted each commit, until :meth:`accept`."""
+        self.commit_log.pipeline.set_writable(False, is_full)
+
+    def accept(self) -> None:
+        self.commit_log.pipeline.set_writable(True, False)
 
     def has_room(self, size_bytes: int) -> bool:
         return True
@@ -95,8 +116,7 @@ class MemoryVolume:
 
     def make_durable(self, lsn: int | None = None) -> None:
         """Advance the VDL to `lsn`, or to the last assigned LSN."""
-        self.vdl = self.next if lsn is None else lsn
-        self.log.vdl_advanced(self.vdl)
+        self.memory.acknowledge(lsn)
 
 
 class World:
@@ -113,12 +133,9 @@ class World:
         self.engine = await Engine.open(
             self.path / "writer", instance_id="writer", options=self.options, bootstrap=bootstrap
         )
-        self.volume.log = self.engine.become_writer(self.volume)
-        self.engine.on_durable = self._publish
+        self.volume.attach(self.engine)
+        self.engine.collector.listeners.append(lambda batch: self.commits.extend(batch.commits))
         return self
-
-    def _publish(self, items: list[InFlight]) -> None:
-        self.commits += [item.commit for item in items]
 
     def session(self, **variables: Any) -> SessionContext:
         self._sessions += 1

@@ -21,7 +21,8 @@ class MemoryLog:
         self.log.regroup([[_COPY]], 1)
         self.log.join(_COPY, vdl)
         self.log.set_writable(True, False)
-        self._records: dict[int, Record] = {}
+        #: Receives each record before it becomes durable.
+        self.records: list[Record] | None = None
         self._lock = threading.RLock()
         self._thread: threading.Thread | None = None
         self.is_automatic = is_automatic
@@ -39,18 +40,11 @@ class MemoryLog:
                 self._thread = threading.Thread(target=self._run, name="memory-log", daemon=True)
                 self._thread.start()
 
-    @property
-    def records(self) -> list[Record]:
-        """All appended records, whether or not they are durable."""
-        with self._lock:
-            self._save_pending()
-            return list(self._records.values())
-
     def acknowledge(self, lsn: int | None = None) -> None:
         """Make the records up to `lsn` durable, by default all, and call the log's listener."""
         with self._lock:
             last_lsn = self.log.last_lsn if lsn is None else min(lsn, self.log.last_lsn)
-            self._save_pending()
+            self._save_pending(last_lsn)
             while (batch := self.log.start_held_batch(_COPY)) is not None and batch.last_lsn <= last_lsn:
                 self.log.complete_held_batch(_COPY, batch.last_lsn)
             self.log.announce()
@@ -59,9 +53,11 @@ class MemoryLog:
         self.is_automatic = False
         self.log.close()
 
-    def _save_pending(self) -> None:
-        for lsn, ends_commit, payload in self.log.list_pending():
-            self._records[lsn] = Record(lsn, self.log.epoch, ends_commit, payload)
+    def _save_pending(self, last_lsn: int) -> None:
+        if self.records is not None:
+            for lsn, ends_commit, payload in self.log.list_pending():
+                if self.log.complete_lsn < lsn <= last_lsn:
+                    self.records.append(Record(lsn, self.log.epoch, ends_commit, payload))
 
     def _run(self) -> None:
         while True:

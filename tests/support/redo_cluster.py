@@ -12,7 +12,6 @@ from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
 from aurora_mysql.core._native import LagMeter
-from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.redo.record import Commit, TableChange
@@ -107,13 +106,9 @@ class Node:
             topology=lambda: [[self.name, "MASTER_SESSION_ID", 0.5, 0.0, time.time_ns() // 1000]],
             **options,
         )
-        self.engine.on_durable = self._publish
+        if self.engine.log is not None:
+            self.engine.log.pipeline.set_stream(self.stream.sender)
         self.port = await self.stream.start()
-
-    def _publish(self, items: list[InFlight]) -> None:
-        assert self.stream is not None
-        for item in items:
-            self.stream.publish(item.commit.lsn, item.parts)
 
     def follow(self, writer: Node) -> None:
         assert writer.volume is not None

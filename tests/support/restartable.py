@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -30,11 +30,9 @@ class KeepingVolume(MemoryVolume):
         super().__init__()
         self.id, self.records = "volume", list[Record]()
 
-    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]:
-        lsns = super().append_group(commits)
-        for last, parts in zip(lsns, commits, strict=True):
-            self.records += [Record(n, 1, n == last, part) for n, part in enumerate(parts, last - len(parts) + 1)]
-        return lsns
+    def attach(self, engine: Engine) -> None:
+        super().attach(engine)
+        self.memory.records = self.records
 
     def read(self, first_lsn: int, last_lsn: int) -> Iterator[Record]:
         return iter([record for record in self.records if first_lsn <= record.lsn <= last_lsn])
@@ -54,9 +52,10 @@ class Restartable:
         )
         fetch = engine.row_store.loader._fetch
         engine.row_store.loader._fetch = lambda stored: self.loads.append(stored.keys.table.name) or fetch(stored)
-        commits = map(CommitAssembler().feed, self.volume.read(engine.visible_lsn + 1, self.volume.vdl))
-        await engine.ingest([commit for commit in commits if commit is not None], self.volume.vdl)
-        self.volume.log = engine.become_writer(self.volume)
+        vdl = self.volume.records[-1].lsn if self.volume.records else 0
+        commits = map(CommitAssembler().feed, self.volume.read(engine.visible_lsn + 1, vdl))
+        await engine.ingest([commit for commit in commits if commit is not None], vdl)
+        self.volume.attach(engine)
         session = self.session = SchemaSession(engine, self.volume)
         session.services.variables = SystemVariables(session.services.cluster, engine, {})
         self._executor = Executor(session.services)

@@ -140,7 +140,7 @@ async def open_session(
     options = EngineOptions(memory_limit_bytes=256 << 20, core_threads=2)
     engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
     volume = MemoryVolume()
-    volume.log = engine.become_writer(volume)
+    volume.attach(engine)
     session = SchemaSession(engine, volume)
     try:
         choices = CatalogDelta.for_new_cluster(

@@ -122,7 +122,7 @@ class Sessions:
     async def __aenter__(self) -> Sessions:
         self.engine = await Engine.open(self._path, instance_id="instance-1", options=OPTIONS, bootstrap=bootstrap)
         volume = MemoryVolume()
-        volume.log = self.engine.become_writer(volume)
+        volume.attach(self.engine)
         cluster = Cluster()
         self.services = InstanceServices(
             self.engine,

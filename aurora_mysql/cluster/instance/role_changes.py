@@ -111,7 +111,6 @@ class RoleChanges:
                 await service.stop()
         if self._instance.started_engine is not None:
             self._instance.started_engine.become_reader()
-            self._instance.started_engine.on_durable = None
         reclaimer, self._role.space_reclaimer = self._role.space_reclaimer, None
         if reclaimer is not None:
             reclaimer.stop()

@@ -24,9 +24,9 @@ from aurora_mysql.cluster.process.instance_rpc import CopyResult, ReplacementRes
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.memory_shares import size_recent_redo
 from aurora_mysql.cluster.state.recovery_file import RecoveryUploader
-from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.schema_draft import drop_drafts
 from aurora_mysql.errors import MySQLError, QuorumLostError
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.sql.access.built_in_roles import build_missing_roles
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
@@ -92,6 +92,8 @@ class WriterTerm:
             ring_bytes=size_recent_redo(instance.config.memory_bytes),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
+        instance.engine.commit_log.pipeline.set_stream(self.stream.sender)
+        instance.engine.collector.listeners.append(self._note_changes)
         instance.engine.backpressure.get_reader_pressure = self.stream.sender.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.stream.list_prepared_indexes = lambda: list_prepared_indexes(instance.engine.row_store)
@@ -172,7 +174,6 @@ class WriterTerm:
             await asyncio.to_thread(self.volume.measure, await instance.data_bytes(), self.volume.vdl)
         else:
             await self.record_data_size(await instance.data_bytes())
-        instance.engine.on_durable = self._publish
         self.stream_port = await self.stream.start()
         if not instance.engine.catalog.users:
             await store_initial_settings(instance.engine, instance.config, instance.state)
@@ -250,16 +251,13 @@ class WriterTerm:
         writer = topology.writer_row(instance.spec.id, instance.cpu.percent(), time.time_ns() // 1000)
         return topology.build_status_rows(writer, self.stream.followers.values(), instance.members)
 
-    def _publish(self, items: list[InFlight]) -> None:
-        for item in items:
-            self.stream.publish(item.commit.lsn, item.parts)
+    def _note_changes(self, batch: CommitBatch) -> None:
         if not self.volume.has_free_space:
             # The binary log commits its progress after every commit, even an empty one.
             binlog = self._instance.engine.commit_log.binlog
             progress_id = None if binlog is None else binlog.table_id
-            for commit in (item.commit for item in items):
-                if commit.schema is not None or any(change.table_id != progress_id for change in commit.changes):
-                    self.changed_lsn = commit.lsn
+            lsns = [totals[0] for table_id, totals in batch.tables.items() if table_id != progress_id]
+            self.changed_lsn = max(lsns, default=self.changed_lsn) if batch.schema is None else batch.lsn
 
     async def reset_administrator(self) -> str:
         """Create or reset the administrator, with all privileges and the stored password. Return the user name."""

@@ -10,6 +10,7 @@ from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.lock_names import LockKind, name_metadata_lock, name_row_lock, name_unique_lock
 from aurora_mysql.engine.client_session import ClientSession
+from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
@@ -275,7 +276,7 @@ class Transaction:
         lsn = 0
         if changes:
             with Waiting(ctx, Wait.COMMIT):
-                lsn = await log.commit(log.annotate(commit, ctx), self.end_commit)
+                lsn = await log.commit(log.annotate(commit, ctx), lambda: self._end_commit(commit.lsn))
         else:
             self._log_counters()
             self.discard()
@@ -312,9 +313,15 @@ class Transaction:
             self.discard()
         return True
 
-    def end_commit(self) -> None:
-        """Run :meth:`discard` once the commit is decided."""
-        self.handle.publish_key_changes()
+    def follow_commit(self, ticket: int, done: Done) -> None:
+        """Keep the locks until a commit that the core has begun is decided, and call `done` with its result."""
+        self.handle.deactivate()
+        self.engine.commit_log.follow(ticket, self._end_commit, done)
+
+    def _end_commit(self, lsn: int) -> None:
+        """Run :meth:`discard` once the commit is decided. `lsn` is 0 if it has failed."""
+        if lsn:
+            self.handle.publish_key_changes(lsn)
         self.discard()
 
     def discard(self) -> None:

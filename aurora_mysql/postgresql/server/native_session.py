@@ -111,7 +111,7 @@ class NativeSession:
         finally:
             self.leave()
         if left.commit is not None:
-            await self._finish_commit(*left.commit)
+            await self._finish_commit(*left.commit[1:])
         return True
 
     def _try_enter(self) -> bool:
@@ -163,7 +163,7 @@ class NativeSession:
             transaction = Transaction(engine, ctx, left.transaction)
         if left.commit is not None and transaction is not None:
             self._commit = asyncio.get_running_loop().create_future()
-            engine.native_commits.follow(transaction, self._commit.set_result)
+            transaction.follow_commit(left.commit[0], self._commit.set_result)
         elif left.transaction is not None:
             ctx.transaction = transaction
         session.transaction.continue_after_core(state.is_block, state.started_us)

@@ -36,7 +36,8 @@ class CommitCapture:
 
     def __init__(self, engine: Engine, state_table: Table, wakeup: asyncio.Event) -> None:
         self._engine, self.table_id, self._wakeup = engine, state_table.id, wakeup
-        self._next_gtid = engine.auto_increment.peek(state_table)
+        self.first_gtid = engine.auto_increment.peek(state_table)
+        self.empty_annotation: bytes = _EMPTY_ANNOTATION[1]
         self._slots = {slot.tag: slot for slot in read_slots(engine.auto_increment.counters.get)}
         self._records: list[RedoRecord] | None = None
         self._queued_bytes = 0
@@ -70,13 +71,12 @@ class CommitCapture:
         rows = [_EMPTY_ANNOTATION, pack_state_row(HISTORY_ROW, (piece,))]
         return TableChange(self.table_id, rows, (), RowsBefore([(), ()]))
 
-    def assign_gtids(self, commit: Commit) -> None:
+    def assign_tagged_gtids(self, commit: Commit) -> int:
         count = self._has_user_rows(commit) if commit.gtid_count is None else commit.gtid_count
         if count and commit.gtid_tag:
             commit.counters.update(self._advance_tag(commit.gtid_tag, count).to_counters())
-        elif count:
-            self._next_gtid += count
-            commit.counters[self.table_id] = self._next_gtid
+            return 0
+        return count
 
     def _advance_tag(self, tag: str, count: int) -> TagSlot:
         old = self._slots.get(tag) or TagSlot(max((used.slot + 1 for used in self._slots.values()), default=0), tag, 1)

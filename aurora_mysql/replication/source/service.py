@@ -70,7 +70,7 @@ class BinlogService:
             self._capture = self._writer = None
         elif self._capture is None:
             self._capture = CommitCapture(self._engine, self._engine.catalog.tables[BINLOG_STATE_KEY], self._wakeup)
-        self._engine.commit_log.binlog = self._capture
+        self._engine.commit_log.set_binlog(self._capture)
         self._engine.native.core.record_history(self._capture is not None)
         self._notify()
 

@@ -262,7 +262,7 @@ class NativeSession:
         assert self._session is not None
         engine, owner_id = self._services.engine, self._session.get_waiting_owner()
         if owner_id is None:
-            engine.native_commits.submit()
+            engine.commit_log.pipeline.flush()
         else:
             engine.locks.on_woken[owner_id] = self._resume
             self._wait = owner_id, self._channel.loop.call_later(_LOCK_CHECK_INTERVAL_S, self._resume)
@@ -364,7 +364,8 @@ class NativeSession:
             if left.commit is None:
                 ctx.transaction = transaction
             else:
-                engine.native_commits.follow(transaction, self._defer(*left.commit))
+                ticket, response, record = left.commit
+                transaction.follow_commit(ticket, self._defer(response, record))
                 ctx.usage.wait = Wait.COMMIT
         if left.failed is not None:
             self._fail_wait(*left.failed)

@@ -231,7 +231,7 @@ class InstanceServices:
             self.engine, self.status, self.times, self.statements, self.digests, self.shapes
         )
         self.statements.before_flush = self.native_statistics.collect
-        self.engine.native_commits.on_records = self.native_statistics.collect_records
+        self.engine.core_notices.on_records = self.native_statistics.collect_records
         self.processes.refresh = self.engine.native.refresh_activity
         self.variables.watch(self._switch_digests)
         self._switch_digests()

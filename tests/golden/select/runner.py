@@ -37,7 +37,7 @@ class Golden:
         options = EngineOptions(memory_limit_bytes=256 << 20)
         engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
         volume = MemoryVolume()
-        volume.log = engine.become_writer(volume)
+        volume.attach(engine)
         self.session = SchemaSession(engine, volume)
         await self.session.run("CREATE DATABASE d")
         for name, definition in TABLES.items():

@@ -4,27 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection
+from pathlib import Path
 
 import pytest
 
-from aurora_mysql.engine.commit_log import CommitLog
-from aurora_mysql.errors import MySQLError, QuorumLostError
-from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.storage.quorum.progress import CopyPosition, QuorumProgress
-from tests.support.engine_world import MemoryVolume, until
+from tests.support.commit_pipeline import Pipeline, run
+from tests.support.engine_world import until
 
 TIMEOUT_S = 0.05
-
-
-def make_slow_log() -> tuple[MemoryVolume, CommitLog]:
-    volume = MemoryVolume()
-    volume.holding = volume.is_advancing = True
-    volume.log = CommitLog(volume, timeout_s=TIMEOUT_S, on_durable=lambda _: None)
-    return volume, volume.log
-
-
-def commit(log: CommitLog) -> asyncio.Task[int]:
-    return asyncio.create_task(log.commit(Commit(changes=[TableChange(1, [(1, "a", 1)])])))
 
 
 async def outlast_timeout(*tasks: asyncio.Task[int]) -> None:
@@ -32,54 +21,55 @@ async def outlast_timeout(*tasks: asyncio.Task[int]) -> None:
     assert not finished
 
 
-@pytest.mark.parametrize("queue_is_full", [False, True])
-def test_commits_wait_as_long_as_the_quorum_advances(queue_is_full: bool) -> None:
-    async def main() -> None:
-        volume, log = make_slow_log()
-        large = commit(log)
+@pytest.mark.parametrize("max_queued_bytes", [1 << 20, 1])
+def test_commits_wait_as_long_as_the_quorum_advances(tmp_path: Path, max_queued_bytes: int) -> None:
+    async def work(p: Pipeline) -> None:
+        volume = p.volume
+        volume.holding = volume.is_advancing = True
+        large = p.commit()
         await until(lambda: volume.next == 1)
-        volume.refuse = QuorumLostError("no room") if queue_is_full else None
-        small = [commit(log), commit(log)]
+        small = [p.commit(), p.commit()]
         await outlast_timeout(large, *small)
-        volume.refuse, volume.holding = None, False
+        volume.holding = False
         volume.make_durable()
         assert await asyncio.gather(large, *small) == [1, 2, 3]
 
-    asyncio.run(main())
+    run(tmp_path, work, TIMEOUT_S, max_queued_bytes)
 
 
-def test_each_client_learns_whether_its_commit_was_written_when_progress_stops() -> None:
-    async def main() -> None:
-        volume, log = make_slow_log()
-        written = commit(log)
+def test_each_client_learns_whether_its_commit_was_written_when_progress_stops(tmp_path: Path) -> None:
+    async def work(p: Pipeline) -> None:
+        volume = p.volume
+        volume.holding = volume.is_advancing = True
+        written = p.commit()
         await until(lambda: volume.next == 1)
-        volume.refuse = QuorumLostError("no room")
-        blocked = commit(log)
+        blocked = p.commit()
         await outlast_timeout(written, blocked)
         volume.is_advancing = False
         with pytest.raises(MySQLError, match="commits when copies return"):
             await written
         with pytest.raises(MySQLError, match="nothing was committed"):
             await blocked
-        volume.refuse, volume.holding = None, False
+        volume.holding = False
         volume.make_durable()
-        assert await commit(log) == 2
+        assert await p.commit() == 2
 
-    asyncio.run(main())
+    run(tmp_path, work, TIMEOUT_S, max_queued_bytes=1)
 
 
-def test_a_newer_writer_ends_blocked_commits() -> None:
-    async def main() -> None:
-        volume, log = make_slow_log()
-        volume.refuse = QuorumLostError("no room")
-        blocked = commit(log)
+def test_a_newer_writer_ends_blocked_commits(tmp_path: Path) -> None:
+    async def work(p: Pipeline) -> None:
+        volume = p.volume
+        volume.holding = volume.is_advancing = True
+        volume.refuse(is_full=False)
+        blocked = p.commit()
         await outlast_timeout(blocked)
-        log.fenced()
+        p.log.fenced()
         with pytest.raises(MySQLError) as raised:
             await blocked
         assert raised.value.errno == 1836
 
-    asyncio.run(main())
+    run(tmp_path, work, TIMEOUT_S, max_queued_bytes=1)
 
 
 def four_of_six(copies: Collection[int]) -> bool:

@@ -10,7 +10,7 @@ import pytest
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Table
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import ITEMS, LINES, World, until, with_world
 
 
@@ -58,10 +58,10 @@ def test_other_transactions_commit_during_a_schema_change(tmp_path: Path) -> Non
 
 def test_unlogged_change_is_rolled_back(tmp_path: Path) -> None:
     async def work(world: World) -> None:
-        world.volume.refuse = mysql_error(1836)
+        world.volume.refuse(is_full=True)
         with pytest.raises(MySQLError):
             await change(world, LINES)
-        world.volume.refuse = None
+        world.volume.accept()
         await world.put(ITEMS, (1, "a", 1))
         assert await world.rows() == [(1, "a", 1)]
         await change(world, LINES)

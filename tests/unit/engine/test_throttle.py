@@ -4,7 +4,8 @@ from itertools import pairwise
 
 import pytest
 
-from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, MIN_PRESSURE, Throttle, compute_row_s
+from aurora_mysql.core._native import Throttle
+from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, MIN_PRESSURE, compute_row_s
 
 
 def test_the_rate_falls_without_a_step():
@@ -20,7 +21,8 @@ def test_a_reader_cannot_stop_the_writer():
 
 def test_a_large_commit_delays_others_only_briefly():
     throttle = Throttle()
-    throttle.add(10_000_000, 1.0, 100.0)
+    throttle.set_row_s(compute_row_s(1.0))
+    throttle.add(1, 10_000_000, 100.0)
     assert 0 < throttle.get_delay_s(100.0) < 0.1
 
 
@@ -32,7 +34,8 @@ def test_writers_settle_at_the_rate_of_the_applier(applied_per_s):
         step_s = delay_s + 20 / 60_000  # a group of 20 rows at full speed
         now_s, longest_s = now_s + step_s, max(longest_s, delay_s)
         backlog = max(backlog - applied_per_s * step_s, 0) + 20
-        throttle.add(20, backlog / limit, now_s)
+        throttle.set_row_s(compute_row_s(backlog / limit))
+        throttle.add(1, 20, now_s)
         assert backlog < limit
     assert 1 / compute_row_s(backlog / limit) == pytest.approx(applied_per_s, rel=0.1)
     assert longest_s < 0.015

@@ -120,7 +120,7 @@ def test_multi_part_commit_becomes_visible_atomically(tmp_path: Path) -> None:
         assert len(parts) > 5
         seen: set[int] = set()
         # Publish directly, because the engine's part size is too large for a test.
-        writer.stream.publish(before + len(parts), parts)
+        writer.stream.sender.publish(before + len(parts), parts)
         while not seen or max(seen) == before:
             seen.add(reader.engine.visible_lsn)
             await asyncio.sleep(0)
@@ -219,7 +219,7 @@ def test_a_gap_is_refused(tmp_path: Path) -> None:
         lsn = writer.engine.visible_lsn
         parts = encode_commit(Commit(commit_time_us=1, changes=[TableChange(1, [(77, "z")])]))
         connected = reader.receiver.connected
-        writer.stream.publish(lsn + 2, parts)
+        writer.stream.sender.publish(lsn + 2, parts)
         await until(lambda: not reader.receiver.connected)
         assert connected and reader.engine.visible_lsn == lsn
         await reader.crash()

@@ -131,7 +131,7 @@ def test_the_first_round_after_a_promotion_equals_a_steady_one(old, new, setting
     new.server.call(engine.become_reader)
     new.learn(old)
     new.plan()
-    new.server.volume.log = new.server.call(lambda: engine.become_writer(new.server.volume))
+    new.server.call(lambda: new.server.volume.attach(engine))
     if settings == "serializable":  # only a writer's queries lock
         new.plan()
     assert run_round(new, numbers[-1], SETTINGS[settings], prepared=prepared) == (*rounds[-1][:2], 0)
@@ -165,7 +165,7 @@ def test_a_write_with_a_trigger_reaches_the_core_after_a_promotion(old, new):
     new.server.call(engine.become_reader)
     new.learn(old)
     new.plan()
-    new.server.volume.log = new.server.call(lambda: engine.become_writer(new.server.volume))
+    new.server.call(lambda: new.server.volume.attach(engine))
     new.plan()
     with new.server.connect() as connection:
         for _ in range(4):
@@ -199,7 +199,7 @@ def test_stored_programs_are_compiled_without_running(old, new, monkeypatch, iso
     new.plan()
     with pytest.raises(pymysql.MySQLError, match="1836"):
         new.repeat("CALL p(1)", user="app")
-    new.server.volume.log = new.server.call(lambda: engine.become_writer(new.server.volume))
+    new.server.call(lambda: new.server.volume.attach(engine))
     new.plan()
     tasks, built, compile_task = [], new.count("built"), StepCompiler.compile
     monkeypatch.setattr(StepCompiler, "compile", lambda self, task: tasks.append(task) or compile_task(self, task))

@@ -34,7 +34,6 @@ def make_key(number):
 def with_engine(path, work, **options):
     async def main():
         world = await World(path, replace(OPTIONS, cache_file_bytes=0, row_store_bytes=1 << 20, **options)).open()
-        world.volume.next = world.volume.vdl = world.engine.visible_lsn
         try:
             async with asyncio.timeout(120):
                 await work(world)

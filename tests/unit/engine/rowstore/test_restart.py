@@ -205,7 +205,7 @@ def test_a_file_from_another_history_is_discarded(later_commits, is_applied, tmp
         await instance.save()
         await instance.engine.close()
         lost, instance.path = instance.path / FILE_NAME, tmp_path / "earlier"
-        volume.records, volume.vdl, volume.next = list(volume.read(1, lsn)), lsn, lsn
+        volume.records = list(volume.read(1, lsn))
         await instance.start()
         await instance.run(*[f"UPDATE t SET k = {10 + n} WHERE id = 2" for n in range(later_commits)])
         if is_applied:

@@ -396,10 +396,10 @@ def test_failed_commit_ends_the_transaction(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         tx = w.begin()
         await insert(tx, ITEMS, (1, "a", 1))
-        w.volume.refuse = OSError("disk")
-        with pytest.raises(OSError, match="disk"):
+        w.volume.refuse(is_full=True)
+        with pytest.raises(MySQLError, match="is full"):
             await tx.commit()
-        w.volume.refuse = None
+        w.volume.accept()
         assert not tx.active and len(w.engine.locks) == 0
         assert await w.rows() == []
 
@@ -466,10 +466,10 @@ def test_counters_of_a_failed_commit_are_logged_by_the_next(tmp_path: Path) -> N
         first, second = w.begin(), w.begin()
         await insert(first, ITEMS, (w.engine.auto_increment.next(ITEMS), "a", 1))
         await insert(second, ITEMS, (w.engine.auto_increment.next(ITEMS), "b", 1))
-        w.volume.refuse = OSError("disk")
-        with pytest.raises(OSError, match="disk"):
+        w.volume.refuse(is_full=True)
+        with pytest.raises(MySQLError, match="is full"):
             await first.commit()
-        w.volume.refuse = None
+        w.volume.accept()
         await second.commit()
         assert w.commits[-1].counters == {1: 3}, "else a new writer would give 2 again"
 

@@ -324,10 +324,11 @@ def test_limits_privileges_and_failing_commits(tmp_path: Path, monkeypatch: pyte
             for verb in ("SELECT * FROM", "DELETE FROM", "DROP TABLE", "TRUNCATE", "SHOW CREATE TABLE"):
                 assert await sql.answer("admin", f"{verb} `{INTERNAL_DATABASE}`.xa_prepared") in (1044, 1142), verb
 
-            volume.refuse = StorageError("no space")
+            volume.refuse(is_full=True)
             assert await sql.answer("admin", "XA COMMIT 'x'") == 1114
             assert await has_to_wait(sql, "DELETE FROM t WHERE id = 1")
-            volume.refuse, volume.may_grow = None, False
+            volume.accept()
+            volume.may_grow = False
             await succeed(sql, "XA COMMIT 'x'")
             assert await sql.answer("admin", "SELECT * FROM t") == [(1, "a")]
 

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.catalog.accounts import User
-from aurora_mysql.errors import StorageError
 from aurora_mysql.session.mysql.channel_types import Phase
 from aurora_mysql.session.mysql.client import Client as LoggedInClient
 from aurora_mysql.session.mysql.commands import CommandHandler
@@ -188,13 +187,13 @@ def test_commit_statement_response_is_deferred_too(tmp_path: Path) -> None:
 
 def test_failed_commit_is_an_error_and_the_session_continues(tmp_path: Path) -> None:
     async def work(server: SqlServer, session: SchemaSession, client: Client) -> None:
-        session.volume.refuse = StorageError("the volume is full")
+        session.volume.refuse(is_full=True)
         client.send(UPDATE, "SELECT n FROM t WHERE id = 1")
         await until(lambda: len(client.socket.data) > 0 and client.is_idle)
         error, *rows = client.answers()
         assert error[:2] == b"\1\xff" and int.from_bytes(error[2:4], "little") == 1114
         assert any(b"\x013" in row for row in rows), "nothing was written"
-        session.volume.refuse = None
+        session.volume.accept()
         assert (await client.ask(UPDATE))[0][:3] == b"\1\0\1"
 
     serve(tmp_path, work)

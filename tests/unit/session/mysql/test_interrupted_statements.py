@@ -10,7 +10,6 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from aurora_mysql.engine import native_commits
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql.errors import PgError, translate_error
 from aurora_mysql.postgresql.session.recording import Recording
@@ -83,7 +82,7 @@ def wait_until_running(admin, sql):
     ],
 )
 def test_killed_commit_reports_its_unknown_outcome(server, connect, background, monkeypatch, before, sql):
-    monkeypatch.setattr(server.volume.log, "_timeout_s", 0.2)
+    monkeypatch.setattr(server.volume.commit_log, "_timeout_s", 0.2)
     monkeypatch.setattr(server.volume, "is_advancing", True)
     session, admin = connect(), connect()
     query(admin, "ALTER TABLE t COMMENT ''")  # discards the compiled statements
@@ -153,7 +152,6 @@ def test_time_limit_does_not_end_a_commit(server, connect, background, sql):
 )
 def test_queued_native_commit_survives_a_kill(server, connect, background, monkeypatch, transaction, lend_after):
     monkeypatch.setattr(native_session, "LEND_AFTER", lend_after)
-    monkeypatch.setattr(native_commits, "_MAX_WAIT_S", 60)
     first, session, admin = connect(), connect(), connect()
     for _ in range(4):
         query(first, UPDATE)

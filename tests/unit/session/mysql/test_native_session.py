@@ -219,13 +219,13 @@ def test_commit_in_flight_keeps_its_locks(server, connect, background):
 
 def test_fenced_writer_acknowledges_nothing(server, connect, background):
     pending = [start_held_commit(server, connect(), background), background(connect(), INSERT)]
-    server.call(server.volume.log.fenced)
+    server.call(server.volume.commit_log.fenced)
     assert [commit.exception().args[0] for commit in pending] == [1836, 1836]
     assert query(connect(), "SELECT SUM(n) FROM t FOR UPDATE") == [(0,)]
 
 
 def test_commit_timeout_leaves_the_outcome_open(server, connect, background):
-    server.volume.log._timeout_s = 0.3
+    server.volume.commit_log._timeout_s = 0.3
     session = connect()
     assert start_held_commit(server, session, background).exception().args[0] == 1180
     with pytest.raises(pymysql.OperationalError, match="3572"):

@@ -12,19 +12,15 @@ use pyo3::types::PyTuple;
 use super::collation::parse_kind;
 use super::convert::{duplicate_descriptor, to_tuple};
 use super::counters::Counters;
-use super::redo::{NetChanges, convert_written};
 use super::statement::{convert_record, convert_totals};
 use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
 use crate::base::ids::{Lsn, OwnerId, SessionId, TableId};
-use crate::redo::history::write_step;
 use crate::session::sampling::{Holder, Sample};
 use crate::session::{self, Notices};
 use crate::transaction::key_changes::Fate;
 use crate::values::Values;
-
-type CommitGroup = (Vec<SessionId>, f64, u16, Vec<(TableId, NetChanges)>, Vec<u8>);
 
 type WaitingRead = (SessionId, u64);
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
@@ -154,20 +150,8 @@ impl Core {
         writers.into_iter().map(|(owner, handle)| Transaction::wrap(&self.0, owner.id, handle)).collect()
     }
 
-    fn take_commits(&self) -> PyResult<CommitGroup> {
-        let group = self.0.commits.take_group(&self.0);
-        let changes = group.changes.into_iter().map(|(table, rows)| (table, convert_written(rows))).collect();
-        let mut history = Vec::new();
-        group.history.iter().try_for_each(|(number, step)| write_step(step, *number, &mut history))?;
-        Ok((group.sessions, group.queued_s, group.transactions, changes, history))
-    }
-
-    fn clear_commits(&self) -> Vec<SessionId> {
-        self.0.commits.clear()
-    }
-
-    fn finish_commits(&self, sessions: Vec<SessionId>, lsn: Lsn) -> Vec<(SessionId, Vec<u8>)> {
-        self.0.commits.finish_group(&self.0, &sessions, lsn)
+    fn finish_commit(&self, session: SessionId) -> Option<Vec<u8>> {
+        self.0.with_session(session, |connection| connection.finish_inline_commit(&self.0))?
     }
 
     fn take_records<'py>(&self, py: Python<'py>) -> PyResult<Tuples<'py>> {

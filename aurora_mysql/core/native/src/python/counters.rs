@@ -34,6 +34,17 @@ impl Counters {
         self.0.update(table, |counter| counter.next = counter.next.max(next));
     }
 
+    fn record_logged(&self, table: TableId, next: u64) {
+        self.0.update(table, |counter| {
+            counter.next = counter.next.max(next);
+            counter.logged = counter.logged.max(next);
+        });
+    }
+
+    fn list_unlogged(&self, tables: Vec<TableId>) -> Vec<(TableId, u64)> {
+        self.0.list_unlogged(tables.into_iter())
+    }
+
     fn record_explicit(&self, table: TableId, value: u64, initial: u64) {
         self.0.update(table, |counter| counter.record_explicit(value, initial));
     }

@@ -2,6 +2,7 @@
 
 mod binlog;
 mod collation;
+mod commits;
 mod convert;
 mod core;
 mod counters;
@@ -74,6 +75,7 @@ mod _native {
         StoreError, UnstorableError,
         binlog::{EventWriter, PartEncoder, RowEncoder, RowTransactions, frame_event},
         collation::{Collation, WeightTable},
+        commits::{CommitPipeline, Throttle},
         convert::register_zero_dates,
         core::Core,
         counters::Counters,

@@ -236,7 +236,8 @@ impl Session {
             }
             Transaction::wrap(&self.core, open.owner.id, handle.clone())
         });
-        let commit = commit.map(|(response, record)| convert_record(py, record).map(|record| (response, record)));
+        let commit =
+            commit.map(|(ticket, response, record)| convert_record(py, record).map(|it| (ticket, response, it)));
         let commit = commit.transpose()?;
         let failed = failed.map(|(error, record)| convert_record(py, record).map(|record| (error as u16, record)));
         let failed = failed.transpose()?;

@@ -241,8 +241,8 @@ impl Transaction {
         Ok((piece, next.map_err(make_spill_error)?))
     }
 
-    fn publish_key_changes(&self) {
-        self.handle.lock().unwrap().publish_key_changes(&self.core.shared, None);
+    fn publish_key_changes(&self, lsn: Lsn) {
+        self.handle.lock().unwrap().publish_key_changes(&self.core.shared, lsn);
     }
 
     fn deactivate(&self) {

@@ -1,16 +1,18 @@
 //! A session's buffers, and its socket while the event loop has lent it to a worker thread.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::time::Instant;
 
 use super::Core;
+use super::commits::queue::{Member, Ticket};
 use super::link::{Gate, Link};
 use super::runner::{Effects, Runner, Wait, WaitError};
 use super::sampling::get_second;
 use super::statement::Action;
 use super::statistics::Record;
 use super::worker::Worker;
-use crate::base::ids::{Lsn, SessionId};
+use crate::base::ids::SessionId;
 use crate::context::{Attempt, Declined};
 use crate::locks::Waker;
 use crate::postgresql::messages::measure_request;
@@ -28,8 +30,8 @@ const IDLE_INPUT_BYTES: usize = 64 << 10;
 pub struct Departure {
     pub effects: Effects,
     pub transaction: Option<Handle>,
-    /// The response and the record of a statement whose commit is in flight.
-    pub commit: Option<(Vec<u8>, Record)>,
+    /// The ticket, the response and the record of a statement whose commit is in flight.
+    pub commit: Option<(u64, Vec<u8>, Record)>,
     /// The error and the record of a statement whose lock wait has failed.
     pub failed: Option<(WaitError, Record)>,
     /// Decrypted packets, or a link's frames, whose commands have had no effect.
@@ -56,8 +58,6 @@ pub struct Connection {
     input: Vec<u8>,
     /// The length of a PostgreSQL session's running request, which later messages don't change.
     request_bytes: Option<usize>,
-    /// The LSN of a visible commit, until its transaction has ended and its response is sent.
-    committed_lsn: Option<Lsn>,
     unsent: Vec<u8>,
 }
 
@@ -74,7 +74,6 @@ impl Connection {
             wait_error: None,
             input: Vec::new(),
             request_bytes: None,
-            committed_lsn: None,
             unsent: Vec::new(),
         }
     }
@@ -90,11 +89,12 @@ impl Connection {
         self.runner
             .run(core, command, &mut response, Waker::EventLoop)
             .inspect_err(|&reason| self.declined = Some(reason))?;
+        if matches!(self.runner.wait, Some(Wait::Commit { .. })) && !self.try_submit(core) {
+            self.runner.cancel(core);
+            return Err(Declined::InstanceState);
+        }
         if self.runner.wait.is_some() {
             append_packet(&mut self.input, 0, |out| out.extend(command));
-        }
-        if let Some(Wait::Commit { .. }) = self.runner.wait {
-            core.commits.push(self.id);
         }
         Ok(response)
     }
@@ -208,36 +208,52 @@ impl Connection {
                 if self.link.as_ref().and_then(Link::get_confirmation).is_some_and(|frame| !self.try_send(&frame)) {
                     return false;
                 }
-                core.commits.push(self.id);
+                return self.try_submit(core);
             }
             (_, None) => self.remove_command(),
         }
         result.is_ok()
     }
 
-    /// Notes that a submitted commit is visible. If the event loop has the socket, this returns the response.
-    ///
-    /// Otherwise the worker ends the transaction, whose locks and rows are still in its processor's cache.
-    pub fn finish_commit(&mut self, core: &Core, lsn: Lsn) -> Option<Vec<u8>> {
-        let Some(Wait::Commit { is_submitted: true, .. }) = self.runner.wait else { return None };
-        self.committed_lsn = self.socket.is_some().then_some(lsn);
-        self.socket.is_none().then(|| self.end_commit(core, lsn))
+    /// Gives the transaction to the commit pipeline. Returns false if Python must repeat the command, and wait or fail.
+    fn try_submit(&mut self, core: &Core) -> bool {
+        let (Some(Wait::Commit { ticket, .. }), Some(handle)) = (&mut self.runner.wait, &self.runner.transaction)
+        else {
+            unreachable!("a commit has a transaction")
+        };
+        let member = Member { session: self.id, is_lent: self.socket.is_some(), since: Instant::now() };
+        let mut transaction = handle.lock().unwrap();
+        *ticket = core.get_pipeline().and_then(|pipeline| pipeline.join(core, member, &transaction.writes));
+        match ticket {
+            Some(_) => transaction.complete_statement(),
+            None => self.declined = Some(Declined::InstanceState),
+        }
+        ticket.is_some()
     }
 
-    fn end_commit(&mut self, core: &Core, lsn: Lsn) -> Vec<u8> {
+    fn get_ticket(&self) -> Option<&Ticket> {
+        if let Some(Wait::Commit { ticket, .. }) = &self.runner.wait { ticket.as_deref() } else { None }
+    }
+
+    /// Ends the transaction and returns the response, if the session's commit has become visible.
+    fn finish_commit(&mut self, core: &Core) -> Option<Vec<u8>> {
+        let lsn = self.get_ticket()?.get_visible_lsn()?;
         let mut response = Vec::with_capacity(64);
         self.runner.finish_commit(core, first_command(&self.input, self.request_bytes), &mut response, lsn);
         self.remove_command();
-        response
+        Some(response)
     }
 
-    pub fn has_acknowledgement(&self) -> bool {
-        self.committed_lsn.is_some()
+    /// Finishes a visible commit of a session whose socket the event loop has, and returns the response.
+    pub fn finish_inline_commit(&mut self, core: &Core) -> Option<Vec<u8>> {
+        if self.socket.is_none() { self.finish_commit(core) } else { None }
     }
 
+    /// Finishes a visible commit of a session whose socket is lent.
     pub fn send_acknowledgement(&mut self, core: &Core) {
-        if let Some(lsn) = self.committed_lsn.take() {
-            let response = self.end_commit(core, lsn);
+        if self.socket.is_some()
+            && let Some(response) = self.finish_commit(core)
+        {
             self.respond(core, &response);
         }
     }
@@ -250,18 +266,20 @@ impl Connection {
 
     /// Gives up the socket. A command is undone unless its commit is in flight.
     ///
-    /// KILL never ends a COMMIT, whose error would leave the transaction open. Python repeats a queued one.
+    /// KILL never ends a COMMIT, whose error would leave the transaction open. Python repeats a declined one.
     pub fn leave(&mut self, core: &Core, is_killed: bool) -> Departure {
+        // Either the next line sees that the commit is visible, or the event loop gets a notice when it is.
+        self.get_ticket().inspect(|ticket| ticket.is_watched.store(true, SeqCst));
         self.send_acknowledgement(core);
         self.stop_watching();
         self.socket = None;
         (self.runner.is_routed, self.runner.allows_only_reads) = (false, false);
         self.runner.settings.flags.has_old_catalog = false;
-        let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
+        let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { ticket: Some(_), .. }));
         let (is_interruptible, declined) = match &self.runner.wait {
             Some(Wait::Retry { is_fetched: Some(_), .. }) => (true, Some(Declined::PageWait)),
             Some(Wait::Retry { .. }) => (true, Some(Declined::LockWait)),
-            Some(Wait::Commit { statement, .. }) => (!matches!(statement.action, Action::Commit), None),
+            Some(Wait::Commit { statement, .. }) => (!matches!(statement.action, Action::Commit), self.declined.take()),
             None => (false, self.declined.take()),
         };
         let error = self.wait_error.take().or(self.runner.abandon_lock_wait(core));
@@ -286,11 +304,12 @@ impl Connection {
         self.runner.spend_next();
         let transaction = self.runner.transaction.take();
         let mut commit = None;
-        if let Some(Wait::Commit { statement, written, .. }) = submitted {
+        if let Some(Wait::Commit { statement, written, ticket: Some(ticket) }) = submitted {
             let mut response = Vec::new();
             let measurement = self.runner.acknowledge(&statement, &written, &mut response);
             self.runner.effects.statements += 1;
             commit = Some((
+                ticket.number,
                 response,
                 self.runner.describe(&statement, first_command(&self.input, self.request_bytes), measurement),
             ));

@@ -8,7 +8,6 @@ mod completion;
 pub mod connection;
 pub mod folded;
 pub mod freshness;
-mod gathering;
 pub mod link;
 pub mod postgresql;
 pub mod prepared;
@@ -34,7 +33,7 @@ use crate::locks::Waker;
 use crate::transaction::counters::Counters;
 use crate::transaction::shared::{Shared, Wake};
 use crate::wire::socket::Event;
-use commits::CommitQueue;
+use commits::Pipeline;
 use connection::Connection;
 use freshness::{Freshness, get_time_ns};
 use sampling::RunningSamples;
@@ -73,7 +72,8 @@ pub struct Core {
     wake: Arc<Wake>,
     pub sessions: RwLock<HashMap<SessionId, Arc<Mutex<Connection>>>>,
     pub workers: Arc<Pool>,
-    pub commits: CommitQueue,
+    /// The pipeline of the current or last term as the writer.
+    commits: RwLock<Option<Arc<Pipeline>>>,
     pub statistics: Statistics,
     pub installer: Installer,
     /// Keeps a thread from writing an older commit mark over a newer one.
@@ -108,7 +108,7 @@ impl Core {
             shared: Shared::new(counters, Box::new(move |woken, ended_views| wake(woken, ended_views))),
             sessions: RwLock::default(),
             workers,
-            commits: CommitQueue::default(),
+            commits: RwLock::default(),
             statistics: Statistics::default(),
             running_samples: RunningSamples::default(),
             installer: Installer::new()?,
@@ -157,6 +157,10 @@ impl Core {
         if !ready.is_empty() {
             self.workers.schedule(&ready);
         }
+    }
+
+    fn get_pipeline(&self) -> Option<Arc<Pipeline>> {
+        self.commits.read().unwrap().clone()
     }
 
     fn may_serve(&self) -> bool {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bumpalo::Bump;
 
 use super::column_names::rename;
+use super::commits::queue::Ticket;
 use super::folded::LONG_TEXT_BYTES;
 use super::prepared::PreparedStatements;
 use super::state::{NextTransaction, SessionState};
@@ -69,17 +70,12 @@ pub struct Effects {
 /// Why a command has no response yet.
 pub enum Wait {
     /// The command waits for pages if it has `is_fetched`, and otherwise for a lock.
-    Retry {
-        statement: Arc<Statement>,
-        owner: Owner,
-        since: Instant,
-        is_fetched: Option<Arc<AtomicBool>>,
-    },
+    Retry { statement: Arc<Statement>, owner: Owner, since: Instant, is_fetched: Option<Arc<AtomicBool>> },
     Commit {
         statement: Arc<Statement>,
         written: Written,
-        since: Instant,
-        is_submitted: bool,
+        /// Set once the commit pipeline has the transaction, which can then no longer be undone.
+        ticket: Option<Arc<Ticket>>,
     },
 }
 
@@ -217,7 +213,7 @@ impl Runner {
     /// Ends the transaction after its commit has become visible, and appends the response.
     pub fn finish_commit(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, lsn: Lsn) {
         if let Some(Wait::Commit { statement, written, .. }) = self.wait.take() {
-            self.transaction.iter().for_each(|it| it.lock().unwrap().publish_key_changes(&core.shared, Some(lsn)));
+            self.transaction.iter().for_each(|it| it.lock().unwrap().publish_key_changes(&core.shared, lsn));
             self.end_transaction(core);
             self.effects.commit_lsn = lsn;
             self.finish(core, &statement, command, Outcome::Written(written), out);
@@ -316,8 +312,7 @@ impl Runner {
             if ends && !transaction.writes.is_empty() {
                 let Outcome::Written(written) = outcome else { return Err(Declined::Value) };
                 require(transaction.is_small(&core.shared), Declined::LargeTransaction)?;
-                let (statement, since) = (statement.clone(), Instant::now());
-                self.wait = Some(Wait::Commit { statement, written, since, is_submitted: false });
+                self.wait = Some(Wait::Commit { statement: statement.clone(), written, ticket: None });
                 return Ok(());
             }
             transaction.complete_statement();

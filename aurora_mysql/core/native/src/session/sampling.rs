@@ -3,6 +3,7 @@
 //! A native statement ends before another thread could look at it. It therefore reports itself if it was running, or
 //! waiting for its worker, when a second of the monotonic clock began. The sampler finds the waiting statements itself.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -91,7 +92,7 @@ fn sample_waiting(connection: &Connection) -> Option<Sample> {
     let state = match connection.runner.wait.as_ref()? {
         Wait::Retry { is_fetched: None, .. } => State::LockWait,
         Wait::Retry { .. } => State::PageWait,
-        Wait::Commit { is_submitted: false, .. } => State::CommitQueued,
+        Wait::Commit { ticket: Some(ticket), .. } if !ticket.is_sealed.load(Relaxed) => State::CommitQueued,
         Wait::Commit { .. } => State::Committing,
     };
     Some(Sample { session: connection.runner.id, state, record: connection.describe_waiting()? })

@@ -12,7 +12,7 @@ use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
 
 use super::Core;
-use super::gathering::Gathering;
+use super::commits::gathering::Gathering;
 use super::sampling::get_second;
 use crate::base::ids::SessionId;
 use crate::wire::socket::Event;
@@ -56,14 +56,14 @@ impl Worker {
         let interval = Timespec::try_from(LOCK_CHECK_INTERVAL).expect("the interval is short");
         let mut gathering = None;
         while !self.is_stopped.load(SeqCst) {
-            let commits = core.commits.count_unsignalled();
+            let commits = core.commits.read().unwrap().as_ref().map_or(0, |pipeline| pipeline.count_due());
             gathering = (commits > 0).then(|| Gathering::update(gathering, commits, Instant::now()));
             let timeout =
                 gathering.as_ref().map(|_| Timespec::default()).or((!lock_waiters.is_empty()).then_some(interval));
             let result = epoll::wait(&self.poller, spare_capacity(&mut events), timeout.as_ref());
             assert!(matches!(result, Ok(_) | Err(Errno::INTR)), "epoll failed: {result:?}");
             if gathering.take_if(|group| events.is_empty() || group.is_complete(Instant::now())).is_some() {
-                core.commits.signal(core);
+                core.get_pipeline().inspect(|pipeline| pipeline.flush());
             }
             for token in events.drain(..).map(|event| event.data.u64()) {
                 if token == EVENT_TOKEN {

@@ -10,6 +10,8 @@ use crate::base::ids::TableId;
 pub struct Counter {
     /// The next value, or 0 while the table's definition decides it.
     pub next: u64,
+    /// The highest value that a durable commit is known to carry. No commit can rely on one that may still fail.
+    pub logged: u64,
     /// Python has compared the counter with the table's rows. Until then the core may not use it.
     pub is_checked: bool,
     highest_explicit: u64,
@@ -48,6 +50,13 @@ impl Counters {
 
     pub fn update<T>(&self, table: TableId, change: impl FnOnce(&mut Counter) -> T) -> T {
         change(self.lock().entry(table).or_default())
+    }
+
+    /// Returns the counters of these tables that the next commit must log.
+    pub fn list_unlogged(&self, tables: impl Iterator<Item = TableId>) -> Vec<(TableId, u64)> {
+        let counters = self.lock();
+        let find = |table| counters.get(&table).filter(|counter| counter.next > 0 && counter.next != counter.logged);
+        tables.filter_map(|table| Some((table, find(table)?.next))).collect()
     }
 
     /// Reserves values for the core. Returns `None` if the counter is unchecked or exhausted.

@@ -172,12 +172,12 @@ impl Transaction {
             && (self.options.is_autocommit || shared.latch().locks.mark(self.owner.id) <= 2 * SLICE)
     }
 
-    /// Must follow the commit and precede `end`. Without an `lsn`, the commit has just become visible.
-    pub fn publish_key_changes(&mut self, shared: &Shared, lsn: Option<Lsn>) {
+    /// Must follow the commit and precede `end`.
+    pub fn publish_key_changes(&mut self, shared: &Shared, lsn: Lsn) {
         if !self.writes.key_changes.is_empty() {
             let state = &mut *shared.latch();
             let changes = self.writes.key_changes.drain(..).filter(|_| state.keeps_key_changes);
-            state.key_changes.add(lsn.unwrap_or(state.visible_lsn), changes.map(|(_, change)| change));
+            state.key_changes.add(lsn, changes.map(|(_, change)| change));
         }
     }
 

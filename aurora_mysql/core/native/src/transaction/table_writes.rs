@@ -151,6 +151,8 @@ pub struct TableWrites {
     size_bytes: usize,
     /// Grows with every change, so that a copy of the rows can tell that it is outdated.
     pub version: u64,
+    /// The positions of the key's columns, once the row writer has deleted a row.
+    pub key_positions: Vec<usize>,
 }
 
 impl TableWrites {

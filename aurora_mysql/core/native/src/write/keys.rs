@@ -351,7 +351,14 @@ impl<'a> Writer<'a> {
         let row = before.clone().filter(|_| is_deleted).unwrap_or_else(|| encode_values(row).into());
         let (key, change) = (encode_identity(&table.identity, key), RowChange { before, row, is_deleted });
         self.state.work += change.row.len() / crate::exec::BYTES_PER_WORK;
-        self.check_spill(self.context.write(id, &key, change, may_meet_gaps))
+        let result = self.context.write(id, &key, change, may_meet_gaps);
+        if is_deleted
+            && let Some(writes) = self.context.transaction().writes.get_mut(id)
+            && writes.key_positions.is_empty()
+        {
+            writes.key_positions = table.identity.key.parts.iter().map(|part| part.position).collect();
+        }
+        self.check_spill(result)
     }
 
     /// Has Python refuse a key that an earlier release gave to several rows. The row store has no such table.

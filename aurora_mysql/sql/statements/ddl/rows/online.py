@@ -77,7 +77,8 @@ async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeL
         began_s, rows = time.monotonic(), log.rows - done_rows
         await _run_round(run, work, log)
         rounds.record(time.monotonic() - began_s, rows)
-        done_rows, log.row_s = done_rows + rows, rounds.row_s
+        done_rows += rows
+        log.set_row_s(rounds.row_s)
     logger.info("ALTER TABLE %r has locked the table for the last %d rows", name, log.rows - done_rows)
     await _run_round(run, work, log)
 

@@ -42,7 +42,7 @@ def measure_history_length(services: InstanceServices) -> int:
 def _list_metrics(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     engine = services.engine
     status: dict[str, str] = dict(status_rows("GLOBAL")(ctx, services))
-    commits = 0 if engine.log is None else engine.log.commits
+    commits = 0 if engine.log is None else engine.log.pipeline.appended_count
     metrics: list[Row] = [
         *[(*metric, int(status[source]), f"The status variable {source}") for *metric, source in _FROM_STATUS],
         ("lock_timeouts", "lock", "counter", engine.locks.statistics.timeouts, "Lock waits that timed out"),

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.locks.report import list_locks
-from aurora_mysql.errors import MySQLError, QuorumLostError
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
@@ -49,18 +49,18 @@ class Harness:
         self.executor = Executor(session.services)
         self.first = session.ctx
         self.logged: list[Any] = []
-        self.engine.on_durable = self._durable
+        self.engine.collector.listeners.append(self._durable)
 
-    def _durable(self, items: list[InFlight]) -> None:
-        for item in items:
-            for change in item.commit.changes:
+    def _durable(self, batch: CommitBatch) -> None:
+        for commit in batch.commits:
+            for change in commit.changes:
                 before = change.before
                 assert before is not None
                 self.logged.append(
                     (
                         change.table_id, list(change.upserts), list(change.deletes),
                         None if before.upserts is None else list(before.upserts), list(before.deletes),
-                        dict(item.commit.counters),
+                        dict(commit.counters),
                     )
                 )  # fmt: skip
 
@@ -298,10 +298,10 @@ def test_blocked_write_waits_or_reports_an_error(tmp_path: Path) -> None:
         world.engine.commit_log.writable_changed(False, full=True)
         assert (await world.run(ctx, update))[0] == 1114
         world.engine.commit_log.writable_changed(True)
-        world.volume.refuse = QuorumLostError("no quorum")
+        world.volume.refuse(is_full=False)
         world.engine.commit_log._timeout_s = 0.5
         assert (await world.run(ctx, update))[0] == 1180 and ctx.row_count == -1 and len(ctx.warnings) == 1
-        world.volume.refuse = None
+        world.volume.accept()
         assert (await world.run(ctx, update))[0] == 1
         assert not world.engine.transactions and not len(world.engine.locks)
 

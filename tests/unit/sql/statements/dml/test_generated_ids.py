@@ -120,7 +120,7 @@ def test_the_counter_is_in_the_log_and_in_the_file(tmp_path: Path) -> None:
         db = Database(runner, tmp_path / "writer")
         commits: list[Commit] = []
         db.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY)", "CREATE TABLE m (id INT PRIMARY KEY)")
-        db.engine.on_durable = lambda items: commits.extend(item.commit for item in items)
+        db.engine.collector.listeners.append(lambda batch: commits.extend(batch.commits))
         db.run("INSERT INTO t VALUES ()", "UPDATE t SET id = 9", "DELETE FROM t")
         db.run("INSERT INTO m VALUES (4)", "ALTER TABLE m MODIFY id INT AUTO_INCREMENT", "DELETE FROM m")
         t, m = (db.engine.catalog.tables["txn_case", name] for name in "tm")

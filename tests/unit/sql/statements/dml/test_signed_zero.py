@@ -32,10 +32,10 @@ def session(server):
 
 @pytest.fixture
 def commits(server, monkeypatch):
-    logged, enqueue = [], server.volume.log.enqueue
-    monkeypatch.setattr(
-        server.volume.log, "enqueue", lambda item, *rest: (logged.append(item.commit), enqueue(item, *rest))
-    )
+    logged = []
+    collector = server.services.engine.collector
+    server.call(collector.collect)
+    monkeypatch.setattr(collector, "listeners", [*collector.listeners, lambda batch: logged.extend(batch.commits)])
     return logged
 
 
@@ -44,9 +44,11 @@ def read_rows(session):
     return [repr(row) for row in query(session, "SELECT * FROM t ORDER BY id")]
 
 
-def list_events(server, commit):
+def list_events(server, commits):
+    """Return the row events of the last commit."""
     engine = server.services.engine
-    (events,) = list_transactions([engine.catalog.tables["d", "t"]], commit)
+    server.call(engine.collector.collect)
+    (events,) = list_transactions([engine.catalog.tables["d", "t"]], commits[-1])
     return [(repr(tuple(old)), repr(tuple(new))) for old, new in events]
 
 
@@ -69,7 +71,7 @@ def test_sign_changes_on_every_path(server, session, commits, sql, affected):
         assert session.cursor().execute(sql) == affected
         (new,) = read_rows(session)
         assert ("-0.0" in old) != ("-0.0" in new)
-        assert list_events(server, commits[-1]) == [(old, new)]
+        assert list_events(server, commits) == [(old, new)]
     digests = "performance_schema.events_statements_summary_by_digest"
     ((native,),) = query(session, f"SELECT COUNT_NATIVE FROM {digests} WHERE DIGEST = STATEMENT_DIGEST('{sql}')")
     assert native or not ("f = -f" in sql and sql.endswith("id = 1"))
@@ -91,7 +93,7 @@ def test_bulk_update_changes_only_rows_with_the_other_sign(server, session, comm
     query(session, NEGATE)
     assert session.cursor().execute("UPDATE t SET f = -ABS(f)") == 19_999
     assert all("-0.0" in row for row in read_rows(session))
-    assert list_events(server, commits[-1])[0] == ("(2, 0.0, 0.0, 1, 1)", "(2, -0.0, 0.0, 1, 1)")
+    assert list_events(server, commits)[0] == ("(2, 0.0, 0.0, 1, 1)", "(2, -0.0, 0.0, 1, 1)")
 
 
 def test_changed_sign_sets_the_update_time(session):
@@ -103,6 +105,7 @@ def test_changed_sign_sets_the_update_time(session):
 def test_backtrack_restores_the_sign(server, session, commits):
     query(session, NEGATE)
     diff = RedoDiff(server.services.engine.catalog)
+    server.call(server.services.engine.collector.collect)
     diff.feed(commits[-1])
     (table,) = diff.tables.values()
     assert repr(next(table.list_undo_changes()).upserts) == "[(1, 0.0, 0.0, 1, 1)]"

@@ -9,7 +9,6 @@ import pymysql
 import pytest
 
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
-from aurora_mysql.errors import StorageError
 from aurora_mysql.sql.statements.ddl.rows import batches, duplicate_lookup, online, pacing, rebuild
 from tests.support.cluster import wait_for
 from tests.support.exhaustive import mark_variants
@@ -267,13 +266,13 @@ def test_copy_that_was_never_created_leaves_the_table_that_got_its_id(local, cli
     close = rebuild.Rebuild.close
 
     async def create_other_and_close(work):
-        local.volume.refuse = None
+        local.volume.accept()
         await asyncio.to_thread(create, client, name="other")
         await close(work)
 
     monkeypatch.setattr(rebuild.Rebuild, "close", create_other_and_close)
     with local.connect() as altering, pytest.raises(pymysql.MySQLError) as caught:
-        local.volume.refuse = StorageError("full")
+        local.volume.refuse(is_full=True)
         query(altering, "ALTER TABLE t FORCE")
     assert caught.value.args[0] == 1114
     assert query(client, in_duckdb("SELECT COUNT(*) FROM other")) == [(ROWS,)]

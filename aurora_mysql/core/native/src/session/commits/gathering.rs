@@ -1,4 +1,4 @@
-//! Decides when a busy worker tells the event loop about queued commits. A group costs about the same whatever its size.
+//! Decides when a busy worker logs the open group. A group costs about the same whatever its size.
 
 use std::time::{Duration, Instant};
 
