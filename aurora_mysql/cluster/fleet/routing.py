@@ -23,6 +23,7 @@ from aurora_mysql.session.routing import routes as routing
 log = logging.getLogger(__name__)
 
 _ROUTE_TIMEOUT_S, _HEALTH_INTERVAL_S = 0.2, 0.5
+_RETIRE_TIMEOUT_S = 5.0
 
 
 class FleetRouting:
@@ -140,6 +141,8 @@ class FleetRouting:
         if self._gateway is not None:
             with contextlib.suppress(NoResponseError):  # the gateway closes this connection too
                 await self._gateway.call(GatewayRpc.retire())
+            # It answers before it releases its ports, and closes this connection afterwards.
+            await self._gateway.wait_closed(_RETIRE_TIMEOUT_S)
             self._sidecar.abandon()
         self.drop_gateway()
 

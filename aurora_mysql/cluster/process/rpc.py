@@ -135,6 +135,10 @@ class ControlClient:
     def is_closed(self) -> bool:
         return self._listening.done() or bool(self._listening.cancelling())
 
+    async def wait_closed(self, timeout_s: float) -> None:
+        """Return when the connection has ended, or after the timeout."""
+        await asyncio.wait([self._listening], timeout=timeout_s)
+
     async def call(self, request: Request[R], /, *, timeout_s: float = 10.0) -> R:
         """Run `request` on the peer and return its result.
 
