@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from unittest.mock import ANY
 
 from aurora_mysql.core._native import LogJob
@@ -41,7 +42,8 @@ def _reused_before_the_sync(patch: Patch) -> None:
             original(self, job)
             return
         self.finish_simulated_job(job, 0, [], False)
-        self._disk.shared_files[number].file.sync()
+        with suppress(OSError):
+            self._disk.shared_files[number].file.sync()
 
     patch(SimLog, "run_job", run_job)
 

@@ -136,12 +136,13 @@ impl Log {
     /// Reports a new VDL, or leaves that to a thread that is reporting an earlier one. The caller holds no lock.
     pub fn announce(&self) {
         let mut shared = self.shared.lock();
+        let listener = shared.listener.clone();
         while !shared.is_announcing && shared.announced_lsn < shared.machine.quorum.vdl {
             let vdl = shared.machine.quorum.vdl;
             shared.announced_lsn = vdl;
-            if let Some(listener) = shared.listener.clone() {
+            if let Some(listener) = &listener {
                 shared.is_announcing = true;
-                MutexGuard::unlocked(&mut shared, move || listener.on_durable(vdl));
+                MutexGuard::unlocked(&mut shared, || listener.on_durable(vdl));
                 shared.is_announcing = false;
             }
             if shared.machine.reports_vdl {
@@ -149,6 +150,8 @@ impl Log {
                 self.has_notices.notify_all();
             }
         }
+        // After `close`, this thread may drop the listener, and must not hold the lock then.
+        drop(shared);
     }
 
     /// Waits until there are notices, the log is closed or the time is up.
