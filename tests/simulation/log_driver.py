@@ -72,7 +72,6 @@ class SimLog:
                 match kind:
                     case "write":
                         write_all(shared.file, data, offset)
-                        assert not shared.file.closed, "a file was closed during a write"
                     case "write_synced":
                         write_durable(shared.synced, b"", data, offset)
                     case "sync":
@@ -81,6 +80,8 @@ class SimLog:
                         fences.append(self.read_fence(shared, steps))
                     case _:
                         has_moved |= not self._is_at_path(shared)
+                if kind in ("write", "write_synced", "sync"):
+                    assert not shared.file.closed, "a file was closed during a write"
         except OSError as error:
             errno = error.errno
         self.journaled_copies -= copies

@@ -10,19 +10,26 @@ from tests.unit.storage.volume.test_volume import VolumeHarness, is_healthy, unt
 
 
 def test_a_commit_takes_little_memory_while_a_copy_hangs(tmp_path):
+    reads = []
+
+    def read(number):
+        reads.append(number)
+        return bytes([number]) * 100_000
+
     with closing(VolumeHarness(tmp_path)) as rig:
         volume = rig.open(VolumeOptions(retry_interval_s=0.02))
         until(lambda: is_healthy(volume))
         rig.board.hang(rig.path(2))
         tracemalloc.start()
         try:
-            volume.append(SpilledRecords([100_000] * 80, lambda number: bytes([number]) * 100_000))
+            volume.append(SpilledRecords([100_000] * 80, read))
             until(lambda: rig.vdls == [80])
             assert tracemalloc.get_traced_memory()[1] < 4 << 20
         finally:
             tracemalloc.stop()
             rig.board.clear()
         until(lambda: is_healthy(volume))
+        assert reads.count(40) > 1  # tracemalloc would not notice if the core kept the records
         assert [record.payload[-1] for record in rig.reopen().read(1, 80)] == list(range(80))
 
 
