@@ -103,7 +103,7 @@ def own_instances(host: Host) -> list[dict[str, Any]]:
 def test_a_slow_link_delays_commits_but_does_not_fail_them(fleet: Fleet) -> None:
     writer, _ = fleet.writer()
     fleet.query(writer.number, "CREATE TABLE d.blobs (v LONGBLOB)")
-    limit = ("tc", "qdisc", "add", "dev", "wire", "root", "tbf", "rate", "10mbit", "burst", "32kb", "latency", "50ms")
+    limit = ("tc", "qdisc", "add", "dev", "wire", "root", "tbf", "rate", "5mbit", "burst", "32kb", "latency", "50ms")
     subprocess.run(fleet.network.command(writer.number, *limit), check=True)
     try:
         with ThreadPoolExecutor(1) as pool, fleet.connect(writer.number, read_timeout=90) as small_client:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from aurora_mysql.storage.remote import disk_appender
 from aurora_mysql.storage.remote.copy_appender import CopyAppender
 from tests.simulation.mutations import Mutation, Patch
+from tests.simulation.network import NOWHERE, Network
 from tests.simulation.service_disk import AppenderFile
 
 
@@ -32,6 +33,7 @@ def _link_not_synced(patch: Patch) -> None:
 
 def _fence_not_read(patch: Patch) -> None:
     patch(AppenderFile, "has_fence", lambda self, fence: True)
+    patch(Network, "home_of", lambda self, process: NOWHERE)  # a local copy would usually stop the writer first
 
 
 APPENDER_MUTATIONS = (
@@ -39,5 +41,5 @@ APPENDER_MUTATIONS = (
     Mutation("service's segments not synced", _segments_not_synced, ("burst", "far"), (0,), "is durable"),
     Mutation("service leaves a file without a sync", _left_without_a_sync, ("burst", "lossy"), (0,), "is durable"),
     Mutation("service's link not synced", _link_not_synced, ("burst", "far"), (0,), "is durable"),
-    Mutation("service reads no fence", _fence_not_read, ("burst", "zombie", "far"), (0,)),
+    Mutation("service reads no fence", _fence_not_read, ("zombie", "failover", "race", "far"), (0,)),
 )
