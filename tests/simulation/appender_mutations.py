@@ -41,5 +41,5 @@ APPENDER_MUTATIONS = (
     Mutation("service's segments not synced", _segments_not_synced, ("burst", "far"), (0,), "is durable"),
     Mutation("service leaves a file without a sync", _left_without_a_sync, ("burst", "lossy"), (0,), "is durable"),
     Mutation("service's link not synced", _link_not_synced, ("burst", "far"), (0,), "is durable"),
-    Mutation("service reads no fence", _fence_not_read, ("zombie", "failover", "race", "far"), (0,)),
+    Mutation("service reads no fence", _fence_not_read, ("zombie", "failover", "race", "far"), (20,)),
 )

@@ -315,13 +315,13 @@ LEASE_MUTATIONS = (
 )
 #: Mutations that are repeated across machines, each with a seed that detects it there.
 _NETWORK_SEEDS = {
-    "write quorum of three": 171, "read quorum of two": 39, "either six for ever": 61,
-    "no fence check after the sync": 1, "acknowledged before the sync": 2, "undecided tails stay": 5,
-    "recovered tail shown at once": 2, "recovered tail not synced": 3, "lost copies rejoin empty": 0,
-    "shortest log wins": 0, "commits end anywhere": 11, "nonce ignored": 0,
-    "nobody scrubs": 2, "slow copies don't catch up": 7, "only the new copies counted": 1,
-    "change takes effect at once": 11, "replaced copies still count": 0, "slow copies stay out": 0,
-    "slow copies never needed": 1, "every copy a tail": 1, "shortened without a checkpoint": 6,
+    "write quorum of three": 227, "read quorum of two": 56, "either six for ever": 61,
+    "no fence check after the sync": 0, "acknowledged before the sync": 0, "undecided tails stay": 10,
+    "recovered tail shown at once": 6, "recovered tail not synced": 3, "lost copies rejoin empty": 0,
+    "shortest log wins": 1, "commits end anywhere": 54, "nonce ignored": 0,
+    "nobody scrubs": 2, "slow copies don't catch up": 7, "only the new copies counted": 44,
+    "change takes effect at once": 11, "replaced copies still count": 2, "slow copies stay out": 0,
+    "slow copies never needed": 1, "every copy a tail": 9, "shortened without a checkpoint": 16,
     "history before the fill": 80,
 }  # fmt: skip
 NETWORK_MUTATIONS = tuple(
