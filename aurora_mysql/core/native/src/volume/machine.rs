@@ -50,7 +50,6 @@ pub struct State {
     pub last_lsn: u64,
     pub has_batch_in_flight: bool,
     pub is_writable: bool,
-    pub is_fenced: bool,
     pub may_grow: bool,
     /// The totals since the volume was opened, counted once for all copies.
     pub batches: u64,
@@ -137,7 +136,6 @@ impl Machine {
             last_lsn: self.sequencer.get_last_lsn(),
             has_batch_in_flight: !self.sequencer.retained.is_empty(),
             is_writable: self.has_quorum && !self.is_fenced && !self.is_closed,
-            is_fenced: self.is_fenced,
             may_grow: self.appended_bytes < self.max_appended_bytes,
             batches: self.batches,
             appended_bytes: self.appended_bytes,

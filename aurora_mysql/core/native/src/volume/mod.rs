@@ -19,9 +19,6 @@ mod quorum;
 mod sequencer;
 
 pub use batch::{Batch, Parts, SpilledRecords};
-#[allow(unused_imports)]
-pub use {
-    link::{Answer, Link, Request, Target},
-    log::{Listener, Log},
-    machine::{Refusal, State},
-};
+pub use link::{Answer, Link, Request, Target};
+pub use log::{Listener, Log};
+pub use machine::Refusal;
