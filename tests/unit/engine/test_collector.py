@@ -200,6 +200,7 @@ def test_the_timer_collects_once_and_then_stops(tmp_path, monkeypatch):
 
 def test_collecting_makes_no_python_call_for_each_record(tmp_path):
     async def work(w):
+        w.engine.collector.listeners.clear()  # the world would list every commit
         await load(w.engine)
         source, events = Source(w.engine), []
         for key in range(200):
