@@ -16,7 +16,8 @@ from tests.support.machines.fleet import Host
 
 #: Takes a machine, and the id of an instance on it.
 Event = Callable[[Host, str], object]
-_MAX_FAULT_S = 8.0
+#: Some faults outlast `commit_timeout_s`.
+_MAX_FAULT_S = 14.0
 
 
 class Events:
