@@ -59,7 +59,7 @@ def build_environment(directory: Path) -> dict[str, str]:
 
 
 def count_calls(directory: Path, processes: Mapping[int, str], work: Callable[[], None], idle_s: float) -> Calls:
-    """Measure the idle rate of `processes`, which maps pids to labels, and then count their calls during `work`."""
+    """Count the calls of `processes`, which maps pids to labels, during `work` and for `idle_s` before and after it."""
 
     def measure(action: Callable[[], None]) -> tuple[Counter[Function], float]:
         before = _read_counts(directory, processes)
@@ -68,9 +68,14 @@ def count_calls(directory: Path, processes: Mapping[int, str], work: Callable[[]
         time.sleep(_COLLECTION_S)
         return _read_counts(directory, processes) - before, time.monotonic() - began_s
 
-    time.sleep(_SETTLE_S)
-    idle, idle_took_s = measure(lambda: time.sleep(idle_s))
+    def measure_idle() -> tuple[Counter[Function], float]:
+        time.sleep(_SETTLE_S)
+        return measure(lambda: time.sleep(idle_s))
+
+    idle_before = measure_idle()
     busy, took_s = measure(work)
+    # One-time work in an idle period would make the commits look cheaper, so the quieter period counts.
+    idle, idle_took_s = min(idle_before, measure_idle(), key=lambda period: period[0].total() / period[1])
     by_function = {one: busy[one] - idle[one] * took_s / idle_took_s for one in busy | idle}
     return Calls(by_function, took_s - _COLLECTION_S, idle.total() / idle_took_s)
 
