@@ -315,7 +315,7 @@ LEASE_MUTATIONS = (
 )
 #: Mutations that are repeated across machines, each with a seed that detects it there.
 _NETWORK_SEEDS = {
-    "write quorum of three": 227, "read quorum of two": 56, "either six for ever": 61,
+    "write quorum of three": 227, "read quorum of two": 56, "either six for ever": 1018,
     "no fence check after the sync": 0, "acknowledged before the sync": 0, "undecided tails stay": 10,
     "recovered tail shown at once": 6, "recovered tail not synced": 3, "lost copies rejoin empty": 0,
     "shortest log wins": 1, "commits end anywhere": 54, "nonce ignored": 0,
