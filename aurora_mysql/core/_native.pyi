@@ -839,6 +839,8 @@ class Session:
         """Decline all new commands because the catalog has changed. Return True if a command waits for a lock."""
     def get_waiting_owner(self) -> int | None:
         """Return the id of the transaction if the command waits for a lock, and None if it waits for its commit."""
+    def get_lock_time_left_s(self) -> float | None:
+        """Return the time until the command's lock wait times out, or None if it waits for something else."""
     def resume(self) -> bytes | None:
         """Continue a command that waits for a lock, and return as :meth:`execute` does."""
     def lend_socket(self, socket: HasFileno, tls: TlsSession | None, link: LinkOptions | None, unread: bytes) -> None:

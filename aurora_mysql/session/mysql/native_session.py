@@ -47,8 +47,10 @@ _NEW_SESSION_FACTOR = 4
 _LINK_COMMAND_WEIGHT = 4
 #: The number doubles up to this limit whenever the socket comes back too soon.
 _MAX_LEND_AFTER = 256
-#: The event loop asks the core at this interval whether a lock wait has timed out.
-_LOCK_CHECK_INTERVAL_S = 0.1
+#: A lock wait counts as this many commands, because the lock's whole queue waits for a session on the event loop.
+_LOCK_WAIT_WEIGHT = _NEW_SESSION_FACTOR * LEND_AFTER
+#: The event loop checks a wait that the core has not ended at its timeout, but no sooner than this.
+_MIN_CHECK_DELAY_S = 0.1
 #: COM_QUERY and COM_STMT_EXECUTE.
 _STATEMENT_COMMANDS = (b"\x03", b"\x17")
 _CLOSE_COMMAND = b"\x19"
@@ -95,6 +97,7 @@ class NativeSession:
         self._declined: PythonReason | None = None
         self.lookup = NativeLookup(client)
         self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
+        self._lock_waits = 0
         if not self._channel.is_link:
             self._lend_after = min(_NEW_SESSION_FACTOR * LEND_AFTER, _MAX_LEND_AFTER)
 
@@ -227,6 +230,7 @@ class NativeSession:
         session.enter(handle, prepared.last_id, prepared.count_room(), modes, may_reset)
         self._services.engine.native.clients[session.id] = self
         self.is_in_core, self._inline_commands, ctx.kill_query = True, 0, False
+        self._lock_waits = 0
 
     def lend_link_if_due(self, describe: Callable[[], LinkOptions | None]) -> None:
         """Count a link's command that the core has run, and after enough of them lend the idle link to a worker."""
@@ -265,7 +269,9 @@ class NativeSession:
             engine.commit_log.pipeline.flush()
         else:
             engine.locks.on_woken[owner_id] = self._resume
-            self._wait = owner_id, self._channel.loop.call_later(_LOCK_CHECK_INTERVAL_S, self._resume)
+            left_s = self._session.get_lock_time_left_s()
+            self._lock_waits += left_s is not None
+            self._wait = owner_id, self._channel.loop.call_later(max(left_s or 0, _MIN_CHECK_DELAY_S), self._resume)
 
     def _resume(self) -> None:
         assert self._session is not None
@@ -289,8 +295,10 @@ class NativeSession:
         self._lend_if_due()
 
     def _lend_if_due(self) -> None:
-        if self._inline_commands >= self._lend_after and self.is_in_core and not self._try_lend():
+        commands = self._inline_commands + self._lock_waits * _LOCK_WAIT_WEIGHT
+        if commands >= self._lend_after and self.is_in_core and not self._try_lend():
             self._inline_commands = 0
+            self._lock_waits = 0
 
     def _try_lend(self, link: LinkOptions | None = None) -> bool:
         assert self._session is not None

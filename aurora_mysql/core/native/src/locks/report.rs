@@ -79,6 +79,11 @@ impl LockManager {
         self.locks.get(name).map_or_else(Vec::new, |lock| lock.holders(&self.owners).collect())
     }
 
+    /// Returns the owner with this id, if it has locks.
+    pub fn find_owner(&self, id: OwnerId) -> Option<Owner> {
+        self.owners.get(&id).map(|held| Owner { session: held.session, id })
+    }
+
     /// Returns all owners that have locks, in the order of their ids.
     pub fn list_owners(&self) -> Vec<OwnerId> {
         let mut owners: Vec<_> = self.owners.keys().copied().collect();

@@ -87,6 +87,12 @@ impl LockManager {
         self.waits.get(&owner).is_some_and(|wait| wait.state == WaitState::Waiting)
     }
 
+    /// Returns whether requests are queued for the lock that the owner has waited for.
+    pub fn has_queue(&self, owner: Owner) -> bool {
+        let lock = self.waits.get(&owner).and_then(|wait| self.locks.get(&wait.name));
+        lock.is_some_and(|lock| lock.queue().next().is_some())
+    }
+
     /// Forgets the owner's wait, and returns the state that it had. Resuming a wait that still lasts is a timeout.
     pub fn end_wait(&mut self, owner: Owner, ending: Ending) -> Option<WaitState> {
         let state = self.waits.get(&owner)?.state;

@@ -188,6 +188,10 @@ impl Session {
         if let Some(Wait::Retry { owner, .. }) = self.lock().runner.wait { Some(owner.id) } else { None }
     }
 
+    fn get_lock_time_left_s(&self) -> Option<f64> {
+        self.lock().runner.get_lock_time_left().map(|left| left.as_secs_f64())
+    }
+
     fn lend_socket(
         &self,
         socket: &Bound<PyAny>,

@@ -184,7 +184,7 @@ impl Transaction {
 
     fn open_writes(&self, table: TableId, key_kinds: Vec<String>) -> PyResult<TableWrites> {
         let kinds = key_kinds.iter().map(|name| super::collation::parse_kind(name));
-        Ok(TableWrites::new(self.handle.clone(), table, kinds.collect::<PyResult<_>>()?))
+        Ok(TableWrites::new(self.core.clone(), self.handle.clone(), table, kinds.collect::<PyResult<_>>()?))
     }
 
     fn mark(&self) -> Mark {

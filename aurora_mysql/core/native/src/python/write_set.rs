@@ -12,6 +12,7 @@ use super::rows::{Rows, run_sized};
 use super::transaction::make_spill_error;
 use crate::base::ids::TableId;
 use crate::redo::WrittenRows;
+use crate::session::Core;
 use crate::transaction::table_writes::{self, Search};
 use crate::transaction::write_set::RowChange;
 use crate::transaction::{Handle, SLICE};
@@ -44,6 +45,7 @@ fn encode_change((key, before, row, is_deleted): Change, kinds: &[Kind]) -> PyRe
 
 #[pyclass(frozen)]
 pub struct TableWrites {
+    core: Arc<Core>,
     handle: Handle,
     table: TableId,
     /// Empty unless the primary key has a DECIMAL or a floating-point column.
@@ -51,8 +53,8 @@ pub struct TableWrites {
 }
 
 impl TableWrites {
-    pub fn new(handle: Handle, table: TableId, key_kinds: Vec<Kind>) -> Self {
-        Self { handle, table, key_kinds }
+    pub fn new(core: Arc<Core>, handle: Handle, table: TableId, key_kinds: Vec<Kind>) -> Self {
+        Self { core, handle, table, key_kinds }
     }
 
     /// Returns the default if the transaction has not written to the table.
@@ -135,6 +137,7 @@ impl TableWrites {
         let (key, change) = encode_change(change, &self.key_kinds)?;
         let mut transaction = self.handle.lock().unwrap();
         transaction.uses_counters = true;
+        transaction.announce_write(&self.core.shared, self.table);
         let outcome = transaction.writes.write(self.table, &key, change);
         drop(transaction);
         outcome.map_err(make_spill_error)

@@ -118,6 +118,8 @@ pub struct Runner {
     /// Reports of lock waits show this while the session is idle in its transaction.
     pub(super) last_statement: Option<Record>,
     pub(super) lock_wait_s: f64,
+    /// Other sessions were queued behind a lock that this one has waited for since its last commit.
+    pub(super) has_hot_lock: bool,
     pub(super) page_waits: usize,
     /// The commands come from a link, whose reports can't have most changes of the session's state.
     pub is_routed: bool,
@@ -149,6 +151,7 @@ impl Runner {
             ready_second: 0,
             last_statement: None,
             lock_wait_s: 0.0,
+            has_hot_lock: false,
             page_waits: 0,
             is_routed: false,
             allows_only_reads: false,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Core;
 use super::runner::{Runner, Wait, WaitError};
@@ -56,7 +56,10 @@ impl Runner {
         }
         let has_time = self.settings.lock_timeout.is_some_and(|timeout| since.elapsed() < timeout);
         let ended = core.shared.change(|state| {
-            (!(has_time && state.locks.is_waiting(owner))).then(|| state.locks.end_wait(owner, Ending::Resumed))
+            (!(has_time && state.locks.is_waiting(owner))).then(|| {
+                self.has_hot_lock |= state.locks.has_queue(owner);
+                state.locks.end_wait(owner, Ending::Resumed)
+            })
         });
         let Some(state) = ended else { return Ok(true) };
         self.lock_wait_s += since.elapsed().as_secs_f64();
@@ -65,6 +68,17 @@ impl Runner {
             Some(WaitState::Waiting) => Err(WaitError::Timeout),
             Some(WaitState::Victim) => Err(WaitError::Deadlock),
         }
+    }
+
+    /// Returns the time until the command's lock wait times out. Every other end of that wait wakes the session.
+    pub fn get_lock_time_left(&self) -> Option<Duration> {
+        let Some(Wait::Retry { since, is_fetched: None, .. }) = self.wait else { return None };
+        Some(self.settings.lock_timeout?.saturating_sub(since.elapsed()))
+    }
+
+    /// Returns true once for a commit that should not wait for a larger group, because others wait for its locks.
+    pub(super) fn take_urgent_commit(&mut self) -> bool {
+        matches!(self.wait, Some(Wait::Commit { .. })) && std::mem::take(&mut self.has_hot_lock)
     }
 
     /// Takes the command out of its lock's queue. Returns an error if the command has lost a deadlock meanwhile.

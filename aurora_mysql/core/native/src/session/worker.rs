@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use foldhash::HashSet;
+use foldhash::{HashMap, HashSet};
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
@@ -21,6 +21,8 @@ const EVENT_TOKEN: u64 = u64::MAX;
 const READ_BYTES: usize = 16 << 10;
 /// A worker looks for waits for locks and redo that have timed out at this interval.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// A worker notices after at most this time that Python has taken a waiting session back.
+const MAX_CHECK_DELAY: Duration = Duration::from_secs(5);
 
 pub struct Worker {
     poller: OwnedFd,
@@ -52,7 +54,7 @@ impl Worker {
 
     fn run(&self, core: &Core) {
         let (mut events, mut buffer, mut response) = (Vec::with_capacity(64), vec![0; READ_BYTES], Vec::new());
-        let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashSet::default(), Instant::now());
+        let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashMap::default(), Instant::now());
         let interval = Timespec::try_from(LOCK_CHECK_INTERVAL).expect("the interval is short");
         let mut gathering = None;
         while !self.is_stopped.load(SeqCst) {
@@ -74,21 +76,26 @@ impl Worker {
             }
             if !lock_waiters.is_empty() && checked.elapsed() >= LOCK_CHECK_INTERVAL {
                 checked = Instant::now();
-                ready.extend(lock_waiters.drain().map(|id| (id, false)));
+                ready.extend(lock_waiters.extract_if(|_, due| *due <= checked).map(|(id, _)| (id, false)));
             }
             let ready_second = get_second();
             for (id, is_readable) in ready.drain(..) {
-                core.with_session(id, |connection| {
+                let is_urgent = core.with_session(id, |connection| {
                     connection.runner.ready_second = ready_second;
                     if is_readable {
                         connection.receive(core, &mut buffer);
                     }
                     if connection.advance(core, &mut response) {
-                        lock_waiters.insert(id);
+                        let delay = connection.runner.get_lock_time_left().unwrap_or_default();
+                        lock_waiters.insert(id, Instant::now() + delay.min(MAX_CHECK_DELAY));
                     } else {
                         lock_waiters.remove(&id);
                     }
+                    connection.runner.take_urgent_commit()
                 });
+                if is_urgent == Some(true) {
+                    core.get_pipeline().inspect(|pipeline| pipeline.flush());
+                }
             }
         }
     }

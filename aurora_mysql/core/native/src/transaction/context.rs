@@ -381,7 +381,7 @@ impl<'a> Context<'a> {
         backwards: bool,
         name_row: impl Fn(&[u8], &[u8]) -> Name,
     ) -> Attempt<Option<Name>> {
-        let writers = self.shared.latch().list_writers(table);
+        let writers = self.shared.latch().list_row_writers(table);
         let describe = |entry: &[u8], key: &[u8], row: &[u8]| (entry.to_vec(), name_row(key, row));
         let mut first: Option<(Vec<u8>, Name)> = None;
         for (_, handle) in writers.iter().filter(|(owner, _)| owner.session != self.owner.session) {
@@ -416,6 +416,7 @@ impl<'a> Context<'a> {
         enters_indexes: bool,
     ) -> std::io::Result<Option<Insertion>> {
         let mut transaction = self.transaction();
+        transaction.announce_write(self.shared, table);
         let blocked = enters_indexes.then(|| self.find_blocked_insertion(table, &change.row, change.before.as_deref()));
         let blocked = blocked.flatten();
         if blocked.is_none() {

@@ -105,6 +105,8 @@ pub struct Transaction {
     pub savepoints: Vec<Savepoint>,
     statement: StatementLog,
     is_registered: bool,
+    /// The transaction's entries in `State::written_tables`.
+    written_tables: Vec<TableId>,
 }
 
 impl Transaction {
@@ -125,6 +127,7 @@ impl Transaction {
             savepoints,
             statement,
             is_registered: false,
+            written_tables: Vec::new(),
         }))
     }
 
@@ -132,6 +135,14 @@ impl Transaction {
     pub fn register(&mut self, state: &mut State, handle: &Handle) {
         if !std::mem::replace(&mut self.is_registered, true) {
             state.transactions.insert(self.owner.id, handle.clone());
+        }
+    }
+
+    /// Lets the owners of new gap locks find the transaction's rows. This must precede a write and its check of gaps.
+    pub fn announce_write(&mut self, shared: &Shared, table: TableId) {
+        if self.is_registered && !self.written_tables.contains(&table) {
+            self.written_tables.push(table);
+            shared.latch().written_tables.insert((table, self.owner.id));
         }
     }
 
@@ -188,6 +199,9 @@ impl Transaction {
         shared.change(|state| {
             state.end_view(self.owner.id);
             state.transactions.remove(&self.owner.id);
+            for table in self.written_tables.drain(..) {
+                state.written_tables.remove(&(table, self.owner.id));
+            }
             state.locks.release_all(self.owner.id, limit)
         })
     }

@@ -1,6 +1,6 @@
 //! The state that all transactions share. One latch guards it, and is never held while rows are read.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
@@ -40,6 +40,8 @@ pub struct State {
     /// A PostgreSQL session may ask for `key_changes`.
     pub keeps_key_changes: bool,
     pub transactions: BTreeMap<OwnerId, Handle>,
+    /// The tables in which registered transactions have written rows, or are about to.
+    pub(super) written_tables: BTreeSet<(TableId, OwnerId)>,
     pub views: BTreeMap<OwnerId, View>,
     /// The watched views that have ended since the last wake-up.
     ended_views: Vec<OwnerId>,
@@ -58,11 +60,17 @@ impl State {
         Ok(TableSnapshot { store, table, lsn: self.visible_lsn })
     }
 
-    /// Returns the transactions that may have uncommitted rows in a table.
+    /// Returns the transactions that may have uncommitted rows or exclusive row locks in a table.
     pub fn list_writers(&self, table: TableId) -> Vec<(Owner, Handle)> {
         let holders = self.locks.list_holders(&Name::of_table(Kind::Table, table)).into_iter();
         let writers = holders.filter(|(_, mode)| mode.intention() == Mode::IntentExclusive);
         writers.filter_map(|(owner, _)| Some((owner, self.transactions.get(&owner.id)?.clone()))).collect()
+    }
+
+    /// Returns those of `list_writers` that have written to the table. The sessions that queue for a row cost nothing.
+    pub(super) fn list_row_writers(&self, table: TableId) -> Vec<(Owner, Handle)> {
+        let written = self.written_tables.range((table, OwnerId(0))..=(table, OwnerId(u64::MAX)));
+        written.filter_map(|&(_, id)| Some((self.locks.find_owner(id)?, self.transactions.get(&id)?.clone()))).collect()
     }
 
     pub fn end_view(&mut self, transaction: OwnerId) {
@@ -124,5 +132,33 @@ impl Shared {
             (self.wake)(woken, views);
         }
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::ids::SessionId;
+    use crate::transaction::{Isolation, Options, Transaction};
+
+    #[test]
+    fn a_gap_lock_searches_only_the_transactions_that_have_written_to_its_table() {
+        let shared = Shared::new(Arc::default(), Box::new(|_, _| {}));
+        let hot = TableId(1);
+        let begin = |session| {
+            let owner = Owner { session: SessionId(session), id: shared.allocate_owner_id() };
+            let options = Options { isolation: Isolation::RepeatableRead, is_read_only: false, is_autocommit: false };
+            let handle = Transaction::create(owner, options, Instant::now());
+            handle.lock().unwrap().register(&mut shared.latch(), &handle);
+            handle.lock().unwrap().announce_write(&shared, TableId(2));
+            assert!(shared.latch().locks.try_acquire(owner, &Name::of_table(Kind::Table, hot), Mode::IntentExclusive));
+            handle
+        };
+        for handle in (0..350).map(begin).collect::<Vec<_>>() {
+            handle.lock().unwrap().announce_write(&shared, hot);
+            assert_eq!(shared.latch().list_row_writers(hot).len(), 1);
+            handle.lock().unwrap().end(&shared, usize::MAX);
+        }
+        assert!(shared.latch().written_tables.is_empty());
     }
 }
