@@ -67,7 +67,7 @@ _PostgresqlState: TypeAlias = tuple[bool, int | None, bool, bool, object, list[t
 _Departure: TypeAlias = tuple[
     _Effects,
     Transaction | None,
-    tuple[bytes, RecordFields] | None,
+    tuple[int, bytes, RecordFields] | None,
     tuple[int, RecordFields] | None,
     bytes,
     bytes,

@@ -177,8 +177,8 @@ class RowStore:
             for copy in copies:
                 self._adopt(copy)
             # A refresh collects, so every copy must have its owner first.
-            for stored in list(self._tables.values()):
-                stored.refresh()
+            for rows in list(self._tables.values()):
+                rows.refresh()
             log.info(
                 "the row store has caught up after %.1f s, with %d tables", time.monotonic() - began_s, len(copies)
             )
