@@ -119,11 +119,12 @@ class SchemaDraft:
         if not tx.snapshot_lsn or changes.changed_since(tx.snapshot_lsn).isdisjoint(self._drafts):
             return
         await engine.apply_queue.wait(engine.visible_lsn)
-        tables = (engine.catalog.tables_by_id.get(one) for one in changes.changed_since(tx.snapshot_lsn))
-        if all(table is None or table.id in self._drafts or table.database == INTERNAL_DATABASE for table in tables):
-            tx.handle.end_view()
-            engine.read_views.release_ended((tx.id,))
-            await take_view(tx)
+        with engine.collector.pause():  # the new view must have no commit that this check has missed
+            tables = (engine.catalog.tables_by_id.get(one) for one in changes.changed_since(tx.snapshot_lsn))
+            if all(one is None or one.id in self._drafts or one.database == INTERNAL_DATABASE for one in tables):
+                tx.handle.end_view()
+                engine.read_views.release_ended((tx.id,))
+                await take_view(tx)
 
     async def copy_written(self, tables: Iterable[Table]) -> bool:
         """Copy those of `tables` that the transaction has written to new drafts. Return True if there were any.

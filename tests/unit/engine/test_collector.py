@@ -11,9 +11,12 @@ import pytest
 from aurora_mysql.catalog.duckdb_schema import KEYS_OPTION
 from aurora_mysql.catalog.model import Index, IndexPart
 from aurora_mysql.engine import collector
+from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.columnstore.snapshot import collect_images
+from aurora_mysql.engine.private_catalog import PrivateCatalog
 from aurora_mysql.engine.rowstore import table_copy
 from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.row_reads import read_row
@@ -223,5 +226,27 @@ def test_nothing_becomes_visible_after_a_malformed_record(tmp_path):
         assert not source.commit([1])
         w.engine.collector.drain()
         assert w.engine.failure is not None and w.engine.visible_lsn == source.lsn - 2
+
+    with_table(tmp_path, work)
+
+
+def test_a_view_that_is_renewed_for_a_draft_gains_no_other_commit(tmp_path, monkeypatch):
+    async def work(w):
+        tx = w.engine.begin(NoSession())
+        first_lsn = await take_view(tx)
+        await w.create(table := replace(ITEMS, id=3, name="drafted"))
+        draft = SchemaDraft(w.engine, tx, PrivateCatalog(w.engine))
+        draft._drafts[table.id] = table
+        source = Source(w.engine)
+
+        def commit_and_take_view(tx):
+            source.commit([1])
+            return take_view(tx)
+
+        monkeypatch.setattr("aurora_mysql.engine.schema_draft.take_view", commit_and_take_view)
+        await draft.renew_view()
+        assert first_lsn < tx.snapshot_lsn < source.lsn
+        await until(lambda: w.engine.visible_lsn == source.lsn)
+        assert await read_row(tx, ITEMS, (1,)) is None
 
     with_table(tmp_path, work)
