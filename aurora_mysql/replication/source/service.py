@@ -218,6 +218,7 @@ class BinlogService:
         return self._writer
 
     async def _catch_up(self, ctx: SessionContext) -> LogWriter:
+        self._engine.collector.collect()  # a dump is not a statement, so nothing has collected for it
         transactions = self._transactions
         return await self._wait_until(ctx, lambda _, state: state.progress.transactions >= transactions)
 

@@ -228,6 +228,7 @@ class Executor:
         self, ctx: SessionContext, statement: Statement, source: StatementSource
     ) -> AsyncGenerator[Result, None]:
         """Yield the result sets of a procedure, then its OK."""
+        self.engine.collector.collect()  # counters and GTIDs must include every acknowledged commit
         self.services.status["Com_call_procedure"] += 1
         if ctx.statement.running is not None:
             ctx.statement.running.type = "CALL"

@@ -8,6 +8,7 @@ import pytest
 from aurora_mysql.engine import collector
 from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.lower.rows.attempt import Attempt
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_server import Client, use_core_at_once, wait_until_applied
@@ -39,6 +40,10 @@ class Accounts:
         self.other.connection._read_timeout = 20  # a commit that needs the blocked event loop would never end
         self.run("CREATE TABLE t (id INT PRIMARY KEY, n INT UNIQUE)", "INSERT INTO t VALUES (1, 1), (2, -1)")
         self.table = self.engine.catalog.tables[database, "t"]
+        self.enter_core()
+
+    def enter_core(self):
+        """Move the other session to a thread of the core. A schema change takes it back."""
         for _ in range(4):
             self.other.run_natively(self._write_transfer(0))
 
@@ -136,3 +141,11 @@ def test_alter_table_keeps_a_commit_just_before_its_lock(accounts, change):
     accounts.transfer_before(AlterTurn, "lock_table")
     accounts.run(f"ALTER TABLE t {change}")
     accounts.assert_balance(11)
+
+
+def test_a_procedure_starts_with_the_counters_of_all_acknowledged_commits(accounts):
+    accounts.run("CREATE PROCEDURE p() BEGIN END")
+    accounts.enter_core()
+    accounts.transfer_before(Executor, "_call")
+    accounts.run("CALL p()")
+    assert accounts.engine.collector.lsn == accounts.engine.collector.installer.visible_lsn
