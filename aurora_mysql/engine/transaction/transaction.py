@@ -12,6 +12,7 @@ from aurora_mysql.core.lock_names import LockKind, name_metadata_lock, name_row_
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
@@ -275,8 +276,12 @@ class Transaction:
             raise
         lsn = 0
         if changes:
-            with Waiting(ctx, Wait.COMMIT):
-                lsn = await log.commit(log.annotate(commit, ctx), lambda: self._end_commit(commit.lsn))
+            try:
+                with Waiting(ctx, Wait.COMMIT):
+                    lsn = await log.commit(log.annotate(commit, ctx), lambda: self._end_commit(commit.lsn))
+            except BaseException:
+                self._leave_session()
+                raise
         else:
             self._log_counters()
             self.discard()
@@ -315,8 +320,18 @@ class Transaction:
 
     def follow_commit(self, ticket: int, done: Done) -> None:
         """Keep the locks until a commit that the core has begun is decided, and call `done` with its result."""
+
+        def report(error: Exception | None) -> None:
+            if error is not None:
+                self._leave_session()
+            done(error)
+
         self.handle.deactivate()
-        self.engine.commit_log.follow(ticket, self._end_commit, done)
+        self.engine.commit_log.follow(ticket, self._end_commit, report)
+
+    def _leave_session(self) -> None:
+        """Make the locks of an undecided commit block its own session too, which would otherwise overwrite its rows."""
+        self.handle.change_session(next_session_id())
 
     def _end_commit(self, lsn: int) -> None:
         """Run :meth:`discard` once the commit is decided. `lsn` is 0 if it has failed."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
+import pymysql
 import pytest
 
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
@@ -98,6 +99,28 @@ def test_group_behind_a_stalled_one_times_out_too(server, sessions, pool, monkey
     assert query(sessions[2], "SELECT id FROM t") == []
     server.volume.holding = False
     assert query(sessions[2], "SELECT id FROM t FOR UPDATE") == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("start", [None, "LOCK TABLES t WRITE", "SET aurora_memory_plans = OFF"])
+def test_session_waits_for_the_locks_of_its_own_undecided_commit(server, sessions, pool, monkeypatch, start):
+    session, observer, _ = sessions
+    locks = server.services.engine.locks
+    query(session, INSERT.format("a", 1))
+    if start is not None:
+        query(session, start)
+    with monkeypatch.context() as patch:
+        patch.setattr(server.volume.commit_log, "_timeout_s", 0.1)
+        server.volume.holding = True
+        with pytest.raises(pymysql.MySQLError, match="commits when copies return"):
+            query(session, UPDATE.format("b", 1))
+    later = pool.submit(query, session, "UPDATE t SET s = CONCAT(s, 'c')")
+    volume = server.volume
+    wait_for(lambda: locks.statistics.waiting or volume.next > volume.vdl + 1, 10, "the update", every_s=0.001)
+    waits = query(observer, "SELECT * FROM performance_schema.data_lock_waits")
+    server.volume.holding = False
+    later.result()
+    assert query(session, "SELECT s FROM t") == [("bc",)]
+    assert len(waits) == 1
 
 
 def test_throttle_paces_the_commits_of_the_core(server, sessions):
