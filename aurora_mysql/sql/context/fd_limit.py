@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import resource
 
-#: Descriptors reserved for files, pending logins and other instances, up to half of the hard limit.
+#: Descriptors reserved for files, pending logins and other instances. A low hard limit reduces them.
 RESERVED_FDS = 2560
 #: The part of the reserve that pending logins cannot use.
 _NON_LOGIN_FDS = 560
+#: An idle writer has about 70 descriptors, half of them for six local copies. This adds room for journals, new
+#: segments, 8 core threads, 15 readers, other machines, a checkpoint and lent sockets.
+_MIN_NON_LOGIN_FDS = 320
+_MIN_RESERVED_FDS = _MIN_NON_LOGIN_FDS + 64
 _MAX_LENT_SOCKETS = 1024
 
 
@@ -21,7 +25,7 @@ def get_max_logins() -> int:
     """Return the maximum number of connections that have not logged in yet."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     spare = _count_reserved(hard)
-    return max(1, spare - min(_NON_LOGIN_FDS, spare // 2))
+    return max(1, spare - _compute_share(spare, _MIN_NON_LOGIN_FDS, _NON_LOGIN_FDS))
 
 
 def get_max_lent_sockets() -> int:
@@ -31,7 +35,12 @@ def get_max_lent_sockets() -> int:
 
 
 def _count_reserved(hard: int) -> int:
-    return RESERVED_FDS if hard == resource.RLIM_INFINITY else min(RESERVED_FDS, hard // 2)
+    return RESERVED_FDS if hard == resource.RLIM_INFINITY else _compute_share(hard, _MIN_RESERVED_FDS, RESERVED_FDS)
+
+
+def _compute_share(total: int, minimum: int, maximum: int) -> int:
+    """Return half of `total` within the bounds, but always leave an eighth, so that some clients can connect."""
+    return min(max(total // 2, minimum), maximum, total - total // 8)
 
 
 def raise_soft_limit(connections: int) -> bool:
