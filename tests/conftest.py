@@ -11,6 +11,10 @@ import pytest
 # OpenBLAS is unused. Its threads would spin at the start of every process, and make fork() unsafe.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
+# The umask can be read only by setting it.
+_UMASK = os.umask(0o077)
+os.umask(_UMASK)
+
 pytest_plugins = [
     "tests.support.durations",
     "tests.support.exhaustive",
@@ -47,3 +51,11 @@ def freeze_earlier_objects() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(20_000, 10, 10)
+
+
+@pytest.fixture(autouse=True)
+def restore_umask() -> Iterator[None]:
+    """Undo the umask of a command that has run in this process, also in a fixture with a wider scope."""
+    os.umask(_UMASK)
+    yield
+    os.umask(_UMASK)

@@ -67,7 +67,6 @@ def site(shared_site):
 @pytest.fixture
 def run(site, capsys, monkeypatch):
     """Return a function that runs a command in this process, and returns its exit code and its JSON."""
-    monkeypatch.setattr(cli, "keep_files_private", lambda: None)  # the umask would outlast the test
     monkeypatch.setattr("aurora_mysql.storage.object_client.client.RETRY_TIMEOUT", timedelta(0))
 
     def run(*arguments):

@@ -123,7 +123,6 @@ def get_groups(description):
 def command(tmp_path, monkeypatch, capsys):
     """Return a function that runs a command on `data`, and returns its output."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(cli, "keep_files_private", lambda: None)
 
     def run(line, code=0):
         result, output = cli.main(line.split()), capsys.readouterr()

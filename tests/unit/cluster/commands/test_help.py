@@ -16,11 +16,6 @@ from aurora_mysql.cluster.commands.subcommands import walk_commands
 from tests.support.cluster import ROOT
 
 
-@pytest.fixture(autouse=True)
-def keep_umask(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cli, "keep_files_private", lambda: None)
-
-
 @pytest.mark.parametrize(
     ("arguments", "code", "text"),
     [

@@ -11,8 +11,7 @@ from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from tests.support.certificate_files import write_certificate
 
 
-def test_the_settings_and_the_flag_name_the_trusted_certificate(s3, tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr("aurora_mysql.cluster.cli.keep_files_private", lambda: None)
+def test_the_settings_and_the_flag_name_the_trusted_certificate(s3, tmp_path, capsys):
     files = write_certificate(tmp_path / "server", "127.0.0.1", is_authority=True)
     s3.put("p/a")
     with s3.listen(files) as endpoint:
