@@ -95,8 +95,8 @@ class HangDetector:
     - An event loop that has not ticked for `busy_s` is considered endless, even if it is working.
 
     Missing heartbeats count only while the detector itself runs. A timer that has expired during a gap between checks
-    restarts; otherwise a supervisor that was paused would kill a healthy writer. Checks must therefore begin at
-    :attr:`check_due_s`, and are needless before.
+    restarts, and any other keeps at least half of `hang_s`; otherwise a supervisor that was paused would kill a healthy
+    writer. Checks must therefore begin at :attr:`check_due_s`, and are needless before.
     """
 
     def __init__(self, *, hang_s: float, silence_s: float, stall_s: float, busy_s: float) -> None:
@@ -140,6 +140,8 @@ class HangDetector:
         if last_s is None or now_s - last_s > self._hang_s / 2:
             if now_s - self._last_heartbeat_s > self._hang_s:
                 self._last_heartbeat_s = now_s
+            else:  # an instance that was paused too needs time for its next heartbeat
+                self._last_heartbeat_s = max(self._last_heartbeat_s, now_s - self._hang_s / 2)
             self._last_sample = None
             return "ok"
         silent_s, since_tick_s = now_s - self._last_heartbeat_s, self._time_since_tick_s(now_s)

@@ -89,6 +89,13 @@ def test_paused_detector_restarts_its_timer() -> None:
     assert judge.evaluate(10.4, is_stopped) == "ok"
 
 
+def test_pause_just_below_the_timeout_leaves_time_for_a_heartbeat() -> None:
+    judge = HangDetector(hang_s=0.5, silence_s=0.3, stall_s=3.0, busy_s=20.0)
+    judge.evaluate(0.0, waits)
+    judge.record_heartbeat(0.0, 0.0)
+    assert [judge.evaluate(now_s, waits) for now_s in (0.49, 0.54, 0.7, 0.75)] == ["ok", "ok", "ok", "hung"]
+
+
 def test_checks_that_begin_with_a_late_heartbeat_lose_no_time() -> None:
     judge = detector()
     judge.evaluate(0.0, is_stopped)
