@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from aurora_mysql.core._native import Core, Installer
+from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit
@@ -44,7 +45,7 @@ class Collector:
         self._on_failure = on_failure
         self._thread = threading.get_ident()
         self._is_collecting = False
-        self._has_failed = False
+        self._failure: Exception | None = None
         #: Each is called with every batch, once Python's state has it.
         self.listeners: list[Callable[[CommitBatch], None]] = []
         #: The net effect of the commits that this instance has written.
@@ -57,14 +58,21 @@ class Collector:
         """Collect for the last time, and keep the core from installing more."""
         asyncio.get_running_loop().remove_reader(self.installer.fileno())
         self.installer.pause()
-        self.collect()
+        if self._failure is None:
+            self.collect()
 
     def collect(self) -> int:
-        """Add all visible commits to Python's state, and return its LSN. Another thread only gets the visible LSN."""
+        """Add all visible commits to Python's state, and return its LSN. Another thread only gets the visible LSN.
+
+        Raises:
+            StorageError: if an earlier failure has left Python's state without a visible commit.
+        """
         visible_lsn = self.installer.visible_lsn
         if visible_lsn == self.lsn or threading.get_ident() != self._thread:
             return visible_lsn
-        if not (self._is_collecting or self._has_failed) and (fields := self.installer.collect()) is not None:
+        if self._failure is not None:
+            raise StorageError(f"the engine has stopped at LSN {self.lsn}") from self._failure
+        if not self._is_collecting and (fields := self.installer.collect()) is not None:
             self._is_collecting = True
             try:
                 batch = CommitBatch(*fields)
@@ -94,7 +102,10 @@ class Collector:
 
     def drain(self) -> None:
         """Collect, and install the records that wait for the event loop."""
-        if not self.installer.reset_timer() or self._has_failed:
+        has_waiting = self.installer.reset_timer()
+        if self._failure is not None:
+            return
+        if not has_waiting:
             self.collect()
             return
         with self.pause():
@@ -138,5 +149,5 @@ class Collector:
     def _fail(self, error: Exception) -> None:
         """Stop for good, because later commits must not reach DuckDB or a client without the one that is missing."""
         self.installer.pause()
-        self._has_failed = True
+        self._failure = error
         self._on_failure(error)

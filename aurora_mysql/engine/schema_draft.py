@@ -30,7 +30,7 @@ from aurora_mysql.core.lock_names import Resource, name_metadata_lock
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.private_catalog import PrivateCatalog, merge_deltas
 from aurora_mysql.engine.transaction.queries import query_stream
-from aurora_mysql.engine.transaction.read_view import take_view
+from aurora_mysql.engine.transaction.read_view import take_view, wait_for_bulk_changes
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
@@ -119,6 +119,7 @@ class SchemaDraft:
         if not tx.snapshot_lsn or changes.changed_since(tx.snapshot_lsn).isdisjoint(self._drafts):
             return
         await engine.apply_queue.wait(engine.visible_lsn)
+        await wait_for_bulk_changes(tx)  # the event loop installs commits even during a pause
         with engine.collector.pause():  # the new view must have no commit that this check has missed
             tables = (engine.catalog.tables_by_id.get(one) for one in changes.changed_since(tx.snapshot_lsn))
             if all(one is None or one.id in self._drafts or one.database == INTERNAL_DATABASE for one in tables):

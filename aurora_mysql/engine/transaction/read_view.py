@@ -57,13 +57,18 @@ async def take_view(tx: Transaction) -> int:
     """
     if lsn := tx.snapshot_lsn:
         return lsn
+    await wait_for_bulk_changes(tx)
+    if not tx.active:
+        raise mysql_error(ER.QUERY_INTERRUPTED)
+    return _open_view(tx)
+
+
+async def wait_for_bulk_changes(tx: Transaction) -> None:
+    """Wait until :func:`take_view` can open a view without suspending."""
     engine = tx.engine
     while engine.row_store.bulk_lsn > engine.applied_lsn:
         with Waiting(tx.ctx, Wait.DUCKDB):
             await engine.apply_queue.wait(engine.row_store.bulk_lsn, ())
-    if not tx.active:
-        raise mysql_error(ER.QUERY_INTERRUPTED)
-    return _open_view(tx)
 
 
 def _open_view(tx: Transaction) -> int:

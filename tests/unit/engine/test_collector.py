@@ -5,6 +5,7 @@ import random
 import select
 import sys
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -15,12 +16,13 @@ from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.columnstore.snapshot import collect_images
 from aurora_mysql.engine.private_catalog import PrivateCatalog
 from aurora_mysql.engine.rowstore import table_copy
+from aurora_mysql.engine.rowstore.row_store import BULK_ROWS
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.row_reads import read_row
-from aurora_mysql.errors import CorruptRecordError
+from aurora_mysql.errors import CorruptRecordError, StorageError
 from aurora_mysql.redo.batch import join_up_to
 from aurora_mysql.redo.codec import encode_commit
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange, diff_rows
@@ -248,5 +250,41 @@ def test_a_view_that_is_renewed_for_a_draft_gains_no_other_commit(tmp_path, monk
         assert first_lsn < tx.snapshot_lsn < source.lsn
         await until(lambda: w.engine.visible_lsn == source.lsn)
         assert await read_row(tx, ITEMS, (1,)) is None
+
+    with_table(tmp_path, work)
+
+
+def test_a_renewed_view_gains_no_commit_while_it_waits_for_a_bulk_change(tmp_path, monkeypatch):
+    async def work(w):
+        tx = w.engine.begin(NoSession())
+        await take_view(tx)
+        await w.create(table := replace(ITEMS, id=3, name="drafted"))
+        draft = SchemaDraft(w.engine, tx, PrivateCatalog(w.engine))
+        draft._drafts[table.id] = table
+        commits = [(ITEMS, [1]), (table, range(BULK_ROWS + 1))]
+        wait = w.engine.apply_queue.wait
+
+        async def wait_and_commit(*arguments):
+            await wait(*arguments)
+            if commits:
+                changed, keys = commits.pop()
+                Source(w.engine, changed).commit(keys)
+                w.engine.collector.drain()
+
+        monkeypatch.setattr(w.engine.apply_queue, "wait", wait_and_commit)
+        await draft.renew_view()
+        assert not commits and tx.snapshot_lsn < w.engine.row_store.changes.last_lsn(ITEMS.id)
+
+    with_table(tmp_path, work)
+
+
+def test_a_failed_collection_leaves_no_stale_state_to_read(tmp_path, monkeypatch):
+    async def work(w):
+        assert Source(w.engine).commit([1])
+        monkeypatch.setattr(w.engine.row_store, "add", Mock(side_effect=MemoryError))
+        with pytest.raises(MemoryError):
+            w.engine.collector.drain()
+        with pytest.raises(StorageError, match="has stopped"):
+            w.begin()
 
     with_table(tmp_path, work)
