@@ -167,7 +167,10 @@ class CommitLog:
             self._writable.clear()
 
     def fenced(self) -> None:
-        """Complete the durable commits, and fail all others, because a newer writer decides their outcome."""
+        """Complete the durable commits, and fail all others, because a newer writer decides their outcome.
+
+        Close the clients' connections first: they take error 1836 to mean that a retry is safe.
+        """
         self._is_fenced = True
         self.pipeline.close()
         self._collector.drain()
@@ -181,10 +184,10 @@ class CommitLog:
         whose rows the volume has already accepted.
 
         Raises:
-            MySQLError: 1836 when fenced (not written), 1114 when disks are full, or rows are written to a volume that
-                is as large as it may be (not written), 1180 when the write quorum stalled for the commit timeout.
-                In the last case either nothing was written or the outcome is decided when the copies return; the
-                message says which.
+            MySQLError: 1836 when fenced (an appended commit may still survive), 1114 when disks are full, or rows are
+                written to a volume that is as large as it may be (not written), 1180 when the write quorum stalled for
+                the commit timeout. In the last case either nothing was written or the outcome is decided when the
+                copies return; the message says which.
         """
         try:
             spare_bytes = None

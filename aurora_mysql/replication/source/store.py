@@ -103,7 +103,10 @@ class LogStore:
 
 
 async def wait_for_earlier_commits(engine: Engine) -> None:
-    """Wait until all commits in flight are visible, including those whose clients have timed out."""
+    """Wait until the commits that have a place in the log are decided, even if their clients have timed out.
+
+    A commit that is still being encoded, or whose group is still open, may follow. It is numbered when it gets a place.
+    """
     await engine.commit_log.commit(Commit())
 
 

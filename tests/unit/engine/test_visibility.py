@@ -1,13 +1,19 @@
 """Test Python's statements while another session commits in the core, even during a step of the event loop."""
 
+import asyncio
 import itertools
+from unittest.mock import Mock
 
 import pymysql
 import pytest
 
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine import collector
+from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.replication.source import store
+from aurora_mysql.replication.source.service import BinlogService
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.lower.rows.attempt import Attempt
 from tests.support.local_server import in_duckdb, query, run_local_server
@@ -68,6 +74,9 @@ class Accounts:
 
         self._patch.setattr(owner, name, call)
 
+    def run_on_loop(self, coroutine):
+        return asyncio.run_coroutine_threadsafe(coroutine, self.server.loop).result(30)
+
     def unload(self):
         self.engine.row_store.table(self.table.id).suspend("a test")
 
@@ -117,6 +126,24 @@ def test_a_view_that_the_core_opened_inside_a_batch_is_exact(accounts, executor,
     assert accounts.run(executor("SELECT MAX(n), SUM(n) FROM t")) == [(11, 0)]
 
 
+def test_the_snapshot_of_a_view_that_the_core_opened_has_uncollected_commits(accounts):
+    engine = accounts.engine
+    statements = "BEGIN", "SELECT n FROM t WHERE id = 1"
+    for _ in range(6):
+        accounts.run(*statements, "COMMIT")
+
+    async def open_snapshot_after_transfer():
+        accounts.transfer()
+        assert accounts.run(*statements) == [(11,)]
+        ((transaction_id, lsn),) = engine.native.core.list_views_before(engine.collector.installer.visible_lsn + 1)
+        assert engine.collector.lsn < lsn
+        await engine.read_views.open(transaction_id, lsn)
+
+    accounts.run.connection._read_timeout = 20
+    accounts.run_on_loop(open_snapshot_after_transfer())
+    assert accounts.run(in_duckdb("SELECT MAX(n), SUM(n) FROM t")) == [(11, 0)]
+
+
 def test_a_locking_read_sees_a_commit_between_its_snapshot_and_its_lock(accounts):
     accounts.run("BEGIN")
     accounts.transfer_before(Attempt, "step")
@@ -149,3 +176,35 @@ def test_a_procedure_starts_with_the_counters_of_all_acknowledged_commits(accoun
     accounts.transfer_before(Executor, "_call")
     accounts.run("CALL p()")
     assert accounts.engine.collector.lsn == accounts.engine.collector.installer.visible_lsn
+
+
+def test_a_schema_change_is_staged_on_the_rows_of_an_uncollected_commit(accounts):
+    schema = accounts.engine.schema
+    check = f"CREATE TABLE staged AS SELECT error('a stale row')::INT FROM {accounts.table.physical_name} WHERE n = 1"
+    wait_until_applied(accounts.server)
+    accounts.transfer_before(schema, "with_table_exclusive")
+    accounts.run_on_loop(schema.commit(NoSession(), CatalogDelta(), [check, "DROP TABLE staged"]))
+    accounts.assert_balance(11)
+
+
+def test_a_dump_waits_for_the_events_of_an_uncollected_commit(accounts, monkeypatch):
+    binlog = BinlogService(accounts.server.services, lambda: 1)
+    monkeypatch.setattr(BinlogService, "is_active", True)
+    monkeypatch.setattr(binlog, "_wait_for_progress", Mock(side_effect=BlockingIOError))
+
+    async def dump_after_transfer():
+        accounts.engine.collector.collect()
+        binlog._writer = Mock(**{"store.state.progress.transactions": binlog._transactions})
+        await binlog._catch_up(NoSession())
+        accounts.transfer()
+        with pytest.raises(BlockingIOError):
+            await anext(binlog.dump(NoSession(), b""))
+
+    accounts.run_on_loop(store.create_log(accounts.engine, "cluster"))
+    try:
+        accounts.server.call(binlog.update_capture)
+        accounts.enter_core()
+        accounts.run_on_loop(dump_after_transfer())
+    finally:
+        accounts.run_on_loop(store.discard_log(accounts.engine))
+        accounts.server.call(binlog.update_capture)
