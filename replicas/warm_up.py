@@ -12,6 +12,7 @@ from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.timers import sleep_aligned
 from replicas.prepared_indexes import apply_prepared_indexes
 from replicas.receiver import Receiver
 from replicas.store_transfer import Peer, copy_store, describe_failure
@@ -25,6 +26,7 @@ _ATTEMPTS, _RETRY_S = 2, 0.5
 _DISTRUST_S = 3600.0
 #: A serving reader leaves the shared endpoints when it has been colder than a peer for this long.
 _WITHDRAW_AFTER_S = 5.0
+_COLD_CHECK_INTERVAL_S = 0.25
 
 
 class WarmUp:
@@ -133,7 +135,7 @@ class WarmUp:
         """Return when this reader should leave the shared endpoints, because it has to fill a new file."""
         since_s = time.monotonic()
         while True:
-            await asyncio.sleep(_FILL_POLL_S)
+            await sleep_aligned(_COLD_CHECK_INTERVAL_S)
             if not self._is_colder_than_peers():
                 since_s = time.monotonic()
             elif time.monotonic() >= since_s + _WITHDRAW_AFTER_S:

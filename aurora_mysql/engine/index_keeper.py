@@ -15,6 +15,7 @@ from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.load_policy import Coverage
 from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.timers import sleep_aligned
 
 REVIEW_INTERVAL_S = 1.0
 #: A large table gets indexes after this long outside the row store, which repeats a failed load sooner.
@@ -48,9 +49,10 @@ class IndexKeeper:
 
     async def _run(self) -> None:
         with suppress(StorageError):  # the applier has stopped, and has reported why
+            await asyncio.sleep(REVIEW_INTERVAL_S)
             while True:
-                await asyncio.sleep(REVIEW_INTERVAL_S)
                 await self.review(time.monotonic())
+                await sleep_aligned(REVIEW_INTERVAL_S)
 
     async def review(self, now_s: float) -> None:
         indexes = self._indexes

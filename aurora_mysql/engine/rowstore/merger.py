@@ -11,6 +11,7 @@ from aurora_mysql.core._native import Store, StoreError
 from aurora_mysql.engine.rowstore.saved_state import Saver
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.util.timers import sleep_aligned
 
 _CHECK_INTERVAL_S = 1.0
 #: A table's partitions are all merged once it has had no bulk write for this much longer than usual.
@@ -37,6 +38,8 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
 
     while True:
         await asyncio.sleep(_CHECK_INTERVAL_S)
+        while file.store is None or not file.store.unmerged_partitions:
+            await sleep_aligned(_CHECK_INTERVAL_S)
         steps = 0
         while await try_step():
             steps += 1

@@ -30,6 +30,7 @@ from aurora_mysql.session.tls import HandshakeLimiter, LoginKey, TlsContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.util.threads import ThreadPool
+from aurora_mysql.util.timers import compute_aligned_delay_s
 from aurora_mysql.util.unix_sockets import bind_unix_socket
 
 log = logging.getLogger(__name__)
@@ -170,7 +171,8 @@ class SqlServer:
         ]
 
     def _check_timeouts(self) -> None:
-        self._timeout_timer = self.loop.call_later(self.settings.timeout_check_interval_s, self._check_timeouts)
+        delay_s = compute_aligned_delay_s(self.settings.timeout_check_interval_s)
+        self._timeout_timer = self.loop.call_later(delay_s, self._check_timeouts)
         self.certificate.check_expiry()
         self.connections.check_timeouts()
 

@@ -36,7 +36,7 @@ def small_limits(monkeypatch, caplog):
     caplog.set_level(logging.INFO)
     monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 100)
     monkeypatch.setattr(store_transfer, "_STEP_BYTES", 16 << 10)
-    for name in ("_RETRY_S", "_WITHDRAW_AFTER_S", "_FILL_POLL_S"):
+    for name in ("_RETRY_S", "_WITHDRAW_AFTER_S", "_FILL_POLL_S", "_COLD_CHECK_INTERVAL_S"):
         monkeypatch.setattr(warm_up, name, 0.001)
 
 

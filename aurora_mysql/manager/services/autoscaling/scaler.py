@@ -26,6 +26,7 @@ from aurora_mysql.manager.services.autoscaling.records import (
 from aurora_mysql.manager.services.rds.records import list_instances
 from aurora_mysql.manager.tables.document import Document, select_fields
 from aurora_mysql.manager.tables.scaling import ActivityAttributes, ActivityRecord
+from aurora_mysql.util.timers import sleep_aligned
 
 log = logging.getLogger(__name__)
 
@@ -37,7 +38,7 @@ async def keep_scaling(manager: Manager) -> None:
     """Run a step for each cluster in every interval."""
     scalers: dict[str, ClusterScaler] = {}
     while True:
-        await asyncio.sleep(INTERVAL_S)
+        await (asyncio.sleep(INTERVAL_S) if scalers else sleep_aligned(INTERVAL_S))
         document = manager.document
         # An activity finishes even if its target is deregistered meanwhile.
         names = document[TARGETS].keys() | {name for name in document[ACTIVITIES] if _list_running(document, name)}

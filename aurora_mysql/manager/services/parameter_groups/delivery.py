@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlError
@@ -39,7 +40,7 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> ParameterSettings 
     """Return the managed settings `parameters`. An instance's group overrides the cluster's."""
     document = manager.document
     shared = CLUSTER_GROUPS.find(document, cluster.attributes["DBClusterParameterGroup"])
-    common = _merge(build_inputs(cluster=cluster.attributes), shared)
+    common = _merge(lambda: build_inputs(cluster=cluster.attributes), shared)
     instances = {}
     for record in list_instances(document, cluster.identifier):
         attributes = record["attributes"]
@@ -59,7 +60,7 @@ def merge_instance_groups(document: Document, instance: str) -> ParameterEntry:
     cluster = document[CLUSTERS][attributes["DBClusterIdentifier"]]["attributes"]
     shared = CLUSTER_GROUPS.find(document, cluster["DBClusterParameterGroup"])
     own = INSTANCE_GROUPS.find(document, get_instance_group(attributes))
-    return _merge(build_inputs(attributes["DBInstanceClass"], cluster), shared, own)
+    return _merge(lambda: build_inputs(attributes["DBInstanceClass"], cluster), shared, own)
 
 
 def is_audit_upload_enabled(manager: Manager, cluster: ClusterRef) -> bool:
@@ -69,7 +70,7 @@ def is_audit_upload_enabled(manager: Manager, cluster: ClusterRef) -> bool:
     return any(entry["values"].get("server_audit_logs_upload") for entry in entries)
 
 
-def _merge(inputs: Inputs, *groups: ParameterGroup) -> ParameterEntry:
+def _merge(read_inputs: Callable[[], Inputs], *groups: ParameterGroup) -> ParameterEntry:
     """Return an entry of the settings. Instances get only results; the `formulas` are for copies of the cluster."""
     entries: dict[str, GroupParameter] = {}
     deferred: set[str] = set()
@@ -80,7 +81,9 @@ def _merge(inputs: Inputs, *groups: ParameterGroup) -> ParameterEntry:
     entries.pop(LOWER_CASE, None)
     formulas = {name: entry["text"] for name, entry in entries.items() if has_formula(name, entry["text"])}
     values = {name: entry["value"] for name, entry in entries.items()}
-    values |= {name: parse_value(name, text, inputs) for name, text in formulas.items()}
+    if formulas:  # the inputs come from several files, and this runs periodically
+        inputs = read_inputs()
+        values |= {name: parse_value(name, text, inputs) for name, text in formulas.items()}
     merged = ParameterEntry(values=values, deferred=sorted(deferred))
     return merged | {"formulas": formulas} if formulas else merged
 
