@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import weakref
+
 from aurora_mysql.storage.io.disk import write_all, write_durable
 from tests.simulation.drives import SharedFile, SimDisk
 
 
 class ServiceDisk(SimDisk):
+    def __init__(self, *arguments) -> None:
+        super().__init__(*arguments)
+        self._appender_files: list[AppenderFile] = []
+
     def share(self, file: SharedFile) -> AppenderFile:
-        return AppenderFile(self, file)
+        # Python can't collect a cycle through the core, so a strong reference would keep each schedule in memory.
+        self._appender_files.append(AppenderFile(self, file))
+        return weakref.proxy(self._appender_files[-1])
 
 
 class AppenderFile:

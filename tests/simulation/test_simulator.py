@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import gc
+import weakref
+
 import pytest
 
 from aurora_mysql.storage.volume.peers import Peers
@@ -45,6 +48,15 @@ def test_same_seed_replays_identically() -> None:
 
     for seed in (3, 7, 11, FIRST_NETWORK_SEED):
         assert trace(seed) == trace(seed)
+
+
+def test_finished_schedule_frees_its_memory() -> None:
+    world = World(FIRST_NETWORK_SEED)
+    world.run()
+    reference = weakref.ref(world)
+    del world
+    gc.collect()
+    assert reference() is None
 
 
 #: Mutations test the simulator itself, so a sample runs by default. Those with remote copies take much longer.
