@@ -19,6 +19,7 @@ from aurora_mysql.engine.collector import Collector
 from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.errors.messages import NOTHING_COMMITTED
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import encode_changes, encode_commit, encode_large_commit
 from aurora_mysql.redo.column_rows import is_columnar
@@ -321,7 +322,7 @@ class CommitLog:
                 await self._writable.wait()
         except TimeoutError:
             raise mysql_error(
-                ER.ERROR_DURING_COMMIT, 5, "the volume has no write quorum; nothing was committed"
+                ER.ERROR_DURING_COMMIT, 5, f"the volume has no write quorum; {NOTHING_COMMITTED}"
             ) from None
 
 
@@ -361,9 +362,9 @@ def _build_error(outcome: CommitOutcome) -> MySQLError | None:
         case "stalled":
             reason = "the volume has lost its write quorum; the transaction commits when copies return"
         case "unwritten":
-            reason = "the volume has lost its write quorum; nothing was committed"
+            reason = f"the volume has lost its write quorum; {NOTHING_COMMITTED}"
         case "malformed":
-            reason = "the redo record can't be encoded; nothing was committed"
+            reason = f"the redo record can't be encoded; {NOTHING_COMMITTED}"
     return mysql_error(ER.ERROR_DURING_COMMIT, 5, reason)
 
 

@@ -5,6 +5,9 @@ They are those of MySQL 8.0, because drivers act on them: a bare HY000 or 08xxx 
 
 from aurora_mysql.errors.numbers import ER
 
+#: Ends the reason of error 1180 if the client may retry.
+NOTHING_COMMITTED = "nothing was committed"
+
 #: Maps an error's number to its SQLSTATE and its message, which has %-placeholders.
 ERRORS: dict[int, tuple[str, str]] = {
     ER.EE_STAT: ("HY000", "Can't get stat of '%s' (OS errno %d - %s)"),

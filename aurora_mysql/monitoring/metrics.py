@@ -161,7 +161,7 @@ def collect_engine(engine: Engine) -> Sequence[Family]:
 
 def collect_reader(lag_ms: float | None, lag_records: int) -> Sequence[Family]:
     """Return a reader's replication lag. `lag_ms` is None until it has been measured."""
-    behind = gauge("replica_lag_records", lag_records, "Records that are durable at the writer and not visible here.")
+    behind = gauge("replica_lag_records", lag_records, "Records that the writer has announced, not yet visible here.")
     if lag_ms is None:
         return (behind,)
     return (

@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from aurora_mysql.errors import ER, MySQLError
+from aurora_mysql.errors.messages import NOTHING_COMMITTED
 
 _ERRNOS_BY_SQLSTATE = {
+    # Not 40003, because many clients retry after any error of class 40.
+    "08007": (ER.ERROR_DURING_COMMIT,),
     "0A000": (ER.NOT_SUPPORTED_YET,),
     "21000": (ER.SUBQUERY_NO_1_ROW,),
     "22001": (ER.DATA_TOO_LONG,),
@@ -94,6 +97,8 @@ def protocol_violation(message: str) -> PgError:
 def translate_error(error: MySQLError) -> PgError:
     """Return the PostgreSQL form of an engine error."""
     sqlstate = _SQLSTATE_BY_ERRNO.get(error.errno, "XX000" if error.sqlstate == "HY000" else error.sqlstate)
+    if error.errno == ER.ERROR_DURING_COMMIT and NOTHING_COMMITTED in error.message:
+        sqlstate = "40000"
     translated = PgError(sqlstate, error.message)
     if sqlstate == "0A000":
         translated.fields["H"] = "The MySQL endpoint has the same limit."

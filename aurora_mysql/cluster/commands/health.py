@@ -54,6 +54,8 @@ def _find_outages(document: StatusDocument) -> Iterator[str]:
         yield f"only {usable} storage copies are usable, and writes need {_WRITE_QUORUM}"
     if volume.get("disk", {}).get("is_full"):
         yield "the disk is full"
+    elif usable >= _WRITE_QUORUM and not volume.get("is_writable", True):
+        yield "the volume has no write quorum"
 
 
 def _find_faults(document: StatusDocument) -> Iterator[str]:

@@ -167,6 +167,7 @@ def volume_document(status: VolumeStatus, chunks: ChunkScrubStatus) -> VolumeDoc
     return {
         "vdl": status.vdl,
         "epoch": status.epoch,
+        "is_writable": status.writable,
         "size_bytes": status.size_bytes,
         "usage": {
             "used_bytes": usage.used_bytes,

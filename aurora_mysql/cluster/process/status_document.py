@@ -163,6 +163,8 @@ class VolumeDocument(TypedDict):
     scrub: RedoScrub
     chunk_scrub: ChunkScrub
     membership: MembershipStatus
+    #: Whether there is a write quorum. Writers before release 0.6 omit it.
+    is_writable: NotRequired[bool]
     disk: NotRequired[DiskStatus]
     archive: NotRequired[ArchiveDocument]
 

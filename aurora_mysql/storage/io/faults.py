@@ -70,8 +70,11 @@ class FaultInjector:
         """Return whether an active fault covers `path`."""
         return bool(self._faults) and any(path.startswith(fault.directories) for fault in self.active())
 
-    def inject(self, path: str, *, takes_space: bool = False) -> None:
+    def inject(self, path: str, *, takes_space: bool = False, is_cached: bool = False) -> None:
         """Fail or delay a call on `path`. A simulated full disk affects only calls with `takes_space`.
+
+        A call with `is_cached` is not delayed, because the kernel answers it from memory. Otherwise, the checks that
+        follow a slow write would multiply its delay.
 
         Raises:
             OSError: the injected failure.
@@ -86,7 +89,8 @@ class FaultInjector:
             elif path.startswith(fault.directories) and random.random() * 100 < fault.percent:
                 if fault.delay_ms is None:
                     raise OSError(fault.error, f"{os.strerror(fault.error)} (simulated)", path)
-                time.sleep(random.uniform(*fault.delay_ms) / 1000)
+                if not is_cached:
+                    time.sleep(random.uniform(*fault.delay_ms) / 1000)
 
 
 class FaultyFile:
@@ -96,7 +100,7 @@ class FaultyFile:
         self._file, self._path, self._injector = file, path, injector
 
     def read_at(self, size: int, offset: int) -> bytes:
-        self._injector.inject(self._path)
+        self._injector.inject(self._path, is_cached=self._path.endswith("/fence"))
         return self._file.read_at(size, offset)
 
     def write_at(self, data: bytes | memoryview, offset: int) -> int:
@@ -149,7 +153,7 @@ class FaultyDisk:
         self._injector.inject(f"{directory}/")
 
     def open(self, path: Path, mode: OpenMode) -> File:
-        self._injector.inject(str(path), takes_space=mode in ("create", "replace"))
+        self._injector.inject(str(path), takes_space=mode in ("create", "replace"), is_cached=mode == "read")
         return FaultyFile(self._disk.open(path, mode), str(path), self._injector)
 
     def watch(self, path: Path, size: int) -> Watch:
@@ -168,7 +172,7 @@ class FaultyDisk:
         return self._disk.size(path)
 
     def identity(self, path: Path) -> int:
-        self._injector.inject(str(path))
+        self._injector.inject(str(path), is_cached=True)
         return self._disk.identity(path)
 
     def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:

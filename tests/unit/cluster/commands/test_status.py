@@ -95,6 +95,7 @@ def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
         ({"supervisor": False}, "degraded", "no supervisor is running"),
         ({"volume": make_volume(missing=2)}, "degraded", "copy 1 is missing"),
         ({"volume": make_volume(missing=3)}, "unavailable", "only 3 storage copies are usable, and writes need 4"),
+        ({"volume": make_volume(is_writable=False)}, "unavailable", "the volume has no write quorum"),
         ({"volume": make_volume(disk={"is_full": True})}, "unavailable", "the disk is full"),
         ({"volume": make_volume(chunk_scrub={"lost": 2})}, "degraded", "unrecoverable chunks: 2"),
         (

@@ -173,7 +173,8 @@ def test_queued_native_commit_survives_a_kill(server, connect, background, monke
 @pytest.mark.parametrize(
     ("error", "sqlstate"),
     [
-        (mysql_error(1180, 5, "the transaction commits when copies return"), "XX000"),
+        (mysql_error(1180, 5, "the transaction commits when copies return"), "08007"),
+        (mysql_error(1180, 5, "the volume has no write quorum; nothing was committed"), "40000"),
         (translate_error(mysql_error(1836)), "25006"),
         (mysql_error(1213), "40P01"),
         (mysql_error(1317), "57014"),

@@ -59,11 +59,11 @@ class HangingInjector(FaultInjector):
     def affects(self, path: str) -> bool:
         return path.startswith(self._hung_prefixes) or super().affects(path)
 
-    def inject(self, path: str, *, takes_space: bool = False) -> None:
+    def inject(self, path: str, *, takes_space: bool = False, is_cached: bool = False) -> None:
         if path.startswith(self._hung_prefixes):
             self.has_blocked.set()
             self._released.wait()
-        super().inject(path, takes_space=takes_space)
+        super().inject(path, takes_space=takes_space, is_cached=is_cached)
 
 
 class VolumeHarness:
