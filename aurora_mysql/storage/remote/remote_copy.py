@@ -42,10 +42,16 @@ class RemoteCopy:
     def _call(self, call: Call[R], on: Connection | None = None) -> R:
         if self._faults is not None:
             self._faults.inject(self.path)
+        generation = self._generation
         try:
-            return call_remote(on or self.link, address_copy(self._address, self._generation, call))
+            return call_remote(on or self.link, address_copy(self._address, generation, call))
         except UnreachableError:
             self._generation += 1
+            raise
+        except StorageError as error:
+            # Another thread's request has failed meanwhile. The refusal is a result of the network, not of the copy.
+            if type(error) is StorageError and generation != self._generation:
+                raise UnreachableError(str(error)) from error
             raise
 
     def prepare(self) -> None:

@@ -65,6 +65,25 @@ def test_delayed_abandoned_request_has_no_effect(tmp_path: Path) -> None:
     assert copy.scan_extent(HISTORY) == (1, 1, False)
 
 
+def test_request_that_another_threads_failure_overtakes_fails_like_the_network(tmp_path: Path, monkeypatch) -> None:
+    copy, link = create_remote_copy(tmp_path)
+
+    def deliver_late(request: bytes) -> bytes:
+        monkeypatch.undo()
+        link.holds_back = True
+        with pytest.raises(wire.UnreachableError):
+            copy.read_fence()
+        link.holds_back = False
+        copy.begin(FENCE, HISTORY, 1, 4096)
+        return link.exchange(request)
+
+    monkeypatch.setattr(link, "exchange", deliver_late)
+    with pytest.raises(wire.UnreachableError, match="overtaken"):
+        copy.remove_below(1, HISTORY)
+    copy.append(FENCE, batch(1))
+    assert copy.scan_extent(HISTORY) == (1, 1, False)
+
+
 def test_abandoned_stream_cannot_append_after_the_next_request(tmp_path: Path) -> None:
     copy, link = create_remote_copy(tmp_path)
     handle, _ = copy.begin(FENCE, HISTORY, 1, 4096)
