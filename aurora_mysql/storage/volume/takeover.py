@@ -96,7 +96,8 @@ class Takeover:
             lambda copy: _try_scan(copy, history), [copy for copy in copies if copy.id in trusted], READ_QUORUM
         )
         decision = decide(extents, history, fence.epoch, self._initial)
-        scls = {extent.id: extent.scl for extent in extents}
+        # Records above the VDL are void. A copy that joins late must not count them for new records with their LSNs.
+        scls = {extent.id: min(extent.scl, decision.vdl) for extent in extents}
         membership = history.membership or self._initial
         return TakeoverResult(copies, fence, decision, membership, trusted, scls, self._disk, self._locator)
 
