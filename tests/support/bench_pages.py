@@ -47,7 +47,7 @@ LAYOUTS = {
     "remote": "Three machines, from another machine",
     "readers": "One machine with two readers",
 }
-_HEADLINE_SCRIPTS = ("oltp_point_select", "oltp_read_write", "oltp_insert")
+_HEADLINE_SCRIPTS = ("oltp_point_select", "oltp_read_write")
 
 
 class Result(TypedDict):
@@ -212,7 +212,7 @@ def _render_growth(figures: Any) -> Section:
     )
 
 
-def _render_sysbench(figures: Any) -> Section:
+def _render_sysbench(figures: Any, headline_scripts: Sequence[str] = _HEADLINE_SCRIPTS) -> Section:
     rows, comparisons, scripts = [], [], defaultdict(dict)
     for run in figures:
         script, clients, ratio = f"`{run['script']}`", str(run["threads"]), run["ratio"]
@@ -224,7 +224,7 @@ def _render_sysbench(figures: Any) -> Section:
     headlines = [
         (f"sysbench `{script}`, clients: {' / '.join(ratios)}", _RATE, " / ".join(ratios.values()))
         for script, ratios in scripts.items()
-        if script in _HEADLINE_SCRIPTS
+        if script in headline_scripts
     ]
     return Section(_format_table(headings, rows), comparisons, headlines)
 
@@ -254,7 +254,9 @@ def _list_rounds(run: Any, key: str) -> list[list[float]]:
 def _render_commits(figures: Any) -> Section:
     rows = [[f"`{run['script']}`", str(run["threads"]), *_format_rates_and_costs(run)] for run in figures]
     headings = ["Workload", "Clients", "Commits per second", "MySQL", "Ratio", "CPU µs per statement", "MySQL", "Ratio"]
-    return Section(_format_table(headings, rows), _render_sysbench(figures).comparisons)
+    # The headline for inserts is from this part, because a short round leaves out most of the background work.
+    summary = _render_sysbench(figures, headline_scripts=["oltp_insert"])
+    return Section(_format_table(headings, rows), summary.comparisons, summary.headlines)
 
 
 def _render_planning(figures: Any) -> Section:
