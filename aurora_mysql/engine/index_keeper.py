@@ -49,7 +49,7 @@ class IndexKeeper:
 
     async def _run(self) -> None:
         with suppress(StorageError):  # the applier has stopped, and has reported why
-            await asyncio.sleep(REVIEW_INTERVAL_S)
+            await asyncio.sleep(REVIEW_INTERVAL_S)  # an aligned sleep could end right after the start
             while True:
                 await self.review(time.monotonic())
                 await sleep_aligned(REVIEW_INTERVAL_S)

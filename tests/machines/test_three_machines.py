@@ -176,7 +176,8 @@ def test_lag_is_corrected_for_clock_skew(fleet: Fleet) -> None:
     set_clock(fleet[2], 3600)
     try:
         wait_for(lambda: "clock +3600" in fleet[1].run("machine", "list").replace("+3599", "+3600"), 20, "the offset")
-        assert "the clock of machine-2 differs" in fleet[1].logs()
+        # The list has the current offset, but the warning comes with the supervisor's next maintenance pass.
+        wait_for(lambda: "the clock of machine-2 differs" in fleet[1].logs(), 10, "the warning")
         wait_for(lambda: health(fleet, 2, "/reader?max_lag_ms=500") == 200, 10, "a small lag")
     finally:
         set_clock(fleet[2], 0)

@@ -37,6 +37,7 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
             return False
 
     while True:
+        # A full pause follows each merge. Only the idle checks share their wake-ups with other timers.
         await asyncio.sleep(_CHECK_INTERVAL_S)
         while file.store is None or not file.store.unmerged_partitions:
             await sleep_aligned(_CHECK_INTERVAL_S)
