@@ -90,6 +90,8 @@ async def open_engine(
     failed_before = _extend_failed(range(0) if mark is None else mark.failed, last_lsn)
     sources = _list_sources(directory, mark, checkpoints, hydrate_above_bytes)
     is_stale = False
+    # A damaged DuckDB file may have given wrong rows to the row store. One that is absent or incomplete has not.
+    keeps_row_store = mark is None and not is_reusable(directory / FILE_NAME)
     source = await asyncio.to_thread(next, sources, None)
     while source is not None:
         file: BlockFile | None = None
@@ -97,6 +99,7 @@ async def open_engine(
         try:
             if not source.is_own:
                 await asyncio.to_thread(_verify_replacement, directory, source, check, is_stale=is_stale)
+                await asyncio.to_thread(_discard, directory, keeps_row_store=keeps_row_store)
             file = await asyncio.to_thread(_open_file, directory, source, checkpoints, options)
             engine = await Engine.open(
                 directory,
@@ -191,8 +194,6 @@ def _verify_replacement(directory: Path, source: _Source, check: RebuildCheck | 
 def _open_file(directory: Path, source: _Source, store: CheckpointStore, options: EngineOptions) -> BlockFile:
     if source.is_own:
         (directory / IN_PROGRESS_MARKER).unlink(missing_ok=True)
-    else:
-        _discard(directory)
     file = CheckedFile(directory / FILE_NAME, options.root_key, ChunkFetcher(store), options.block_cache_bytes)
     try:
         if (checkpoint := source.checkpoint) is not None:
@@ -250,14 +251,15 @@ def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
     return batch
 
 
-def _discard(directory: Path) -> None:
+def _discard(directory: Path, *, keeps_row_store: bool) -> None:
     """Remove the DuckDB file, its auxiliary and temporary files, the row store, and finally the marker files."""
     directory.mkdir(parents=True, exist_ok=True)
     with suppress(FileNotFoundError, PermissionError), (directory / FILE_NAME).open("rb") as file:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # fails while another process uses the file
-    if path_checks.exists(directory / ROW_STORE_NAME):
+    if not keeps_row_store and path_checks.exists(directory / ROW_STORE_NAME):
         log.warning("the row store's file is discarded: the DuckDB file from which it was loaded is replaced")
-    for path in [*directory.glob(FILE_NAME + "*"), directory / IN_PROGRESS_MARKER, directory / ROW_STORE_NAME]:
+        (directory / ROW_STORE_NAME).unlink(missing_ok=True)
+    for path in [*directory.glob(FILE_NAME + "*"), directory / IN_PROGRESS_MARKER]:
         path.unlink(missing_ok=True)
     shutil.rmtree(directory / "spill", ignore_errors=True)
     for marker in (INCOMPLETE_MARKER, UNUSABLE):

@@ -20,16 +20,15 @@ from typing import BinaryIO, TypeVar
 from aurora_mysql.core._native import STORE_FORMAT_VERSION, StoreError
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import StorageError
+from replicas.local_store_copy import LINK, MAX_MESSAGE_BYTES, parse_size
 
 log = logging.getLogger(__name__)
 
-#: The `link` of a request's header. Earlier releases close a link whose version they don't know.
-LINK = "row store"
 #: Both sides check their disks after each step. A step that takes longer than this ends the transfer.
 _STEP_BYTES, _STEP_TIMEOUT_S = 8 << 20, 30.0
 #: The sender may first have to catch up and to save.
 _OFFER_TIMEOUT_S = 300.0
-_BUFFER_BYTES, _MAX_MESSAGE_BYTES = 1 << 20, 4096
+_BUFFER_BYTES = 1 << 20
 _MAX_RECEIVERS = 15
 
 _Result = TypeVar("_Result")
@@ -76,18 +75,11 @@ class _Channel:
 
     async def receive(self, timeout_s: float | None = None) -> int:
         """Return the `size_bytes` of the next message. Raises StorageError if it is a refusal or malformed."""
-        line = await self._run(self._read_line, timeout_s)
-        try:
-            message = json.loads(line)
-            if "refused" in message:
-                raise StorageError(message["refused"])
-            return int(message["size_bytes"])
-        except (ValueError, KeyError, TypeError):
-            raise StorageError("it has sent a malformed message") from None
+        return parse_size(await self._run(self._read_line, timeout_s))
 
     def _read_line(self) -> bytes:
         line = b""
-        while not line.endswith(b"\n") and len(line) < _MAX_MESSAGE_BYTES:
+        while not line.endswith(b"\n") and len(line) < MAX_MESSAGE_BYTES:
             if not (byte := self._socket.recv(1)):
                 raise ConnectionError("it has closed the connection")
             line += byte
@@ -140,9 +132,13 @@ class StoreSender:
         try:
             if refusal := await self._find_refusal(header):
                 await channel.send({"refused": refusal})
-            else:
-                await self._send(channel)
-                log.info("%s has copied the row store", header.get("reader"))
+                return
+            match header.get("newest"):
+                case [int(lsn), int(time_us)]:
+                    await self._hold_for_clone(channel, (lsn, time_us))
+                case _:
+                    await self._send(channel)
+            log.info("%s has copied the row store", header.get("reader"))
         except (OSError, StorageError, StoreError) as error:
             log.info("%s has not copied the row store: %s", header.get("reader"), describe_failure(error))
 
@@ -164,6 +160,20 @@ class StoreSender:
             await channel.receive()
             lease.check()
         await channel.send({"size_bytes": lease.size_bytes})
+
+    async def _hold_for_clone(self, channel: _Channel, newest: tuple[int, int]) -> None:
+        """Hold a saved state while a process on this machine copies the file, and confirm each of its steps."""
+        try:
+            async with self._row_store.saver.hold(newest) as lease:
+                await channel.send({"size_bytes": lease.size_bytes})
+                copied_bytes = 0
+                while copied_bytes < lease.size_bytes:
+                    copied_bytes = await channel.receive()
+                    lease.check()
+                    await channel.send({"size_bytes": copied_bytes})
+        except StorageError as error:
+            await channel.send({"refused": str(error)})
+            raise
 
 
 async def copy_store(row_store: RowStore, peer: Peer, token: str, own_id: str) -> None:

@@ -13,6 +13,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.errors import StorageError
 from aurora_mysql.util.timers import sleep_aligned
+from replicas.build_lock import BuildLock
 from replicas.prepared_indexes import apply_prepared_indexes
 from replicas.receiver import Receiver
 from replicas.store_transfer import Peer, copy_store, describe_failure
@@ -27,18 +28,24 @@ _DISTRUST_S = 3600.0
 #: A serving reader leaves the shared endpoints when it has been colder than a peer for this long.
 _WITHDRAW_AFTER_S = 5.0
 _COLD_CHECK_INTERVAL_S = 0.25
+#: The builder keeps its lock this long after it has the tables, until the supervisor has told the other instances.
+_ANNOUNCEMENT_S = 5.0
 
 
 class WarmUp:
     """Belongs to the event loop. `timeout_s` is the setting `warm_timeout_s`.
+
+    If no peer has the large tables, the instance that gets `build_lock` builds them, and the others wait for its file.
 
     Attributes:
         peers: the other instances that serve clients, with the best source for a copy first.
         is_overdue: this reader stays off the shared endpoints beyond `timeout_s`, because it lacks large tables.
     """
 
-    def __init__(self, engine: Engine, token: str, timeout_s: float) -> None:
+    def __init__(self, engine: Engine, token: str, timeout_s: float, build_lock: BuildLock | None = None) -> None:
         self._engine, self._token, self._timeout_s = engine, token, timeout_s
+        self._build_lock = build_lock
+        self._waits_for_builder = False
         self._warming = engine.row_store.warming
         self.peers: Sequence[Peer] = ()
         self.is_overdue = False
@@ -58,6 +65,8 @@ class WarmUp:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait((self._task,))
+        if self._build_lock is not None:
+            self._build_lock.release()
 
     async def _run(self) -> None:
         while True:
@@ -66,7 +75,19 @@ class WarmUp:
                 await self._fill()
             except Exception:
                 log.exception("copying a row store failed unexpectedly")
+            self._waits_for_builder = False
             self._warming.allow_large_loads()
+            if self._build_lock is not None and self._build_lock.is_held:
+                await self._release_when_filled(self._build_lock)
+
+    async def _release_when_filled(self, lock: BuildLock) -> None:
+        needs_file = self._warming.needs_file
+        while self._warming.is_filling and not needs_file.is_set():
+            await asyncio.sleep(_FILL_POLL_S)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_ANNOUNCEMENT_S):
+                await needs_file.wait()
+        lock.release()
 
     async def _fill(self) -> None:
         attempts: dict[str, int] = {}
@@ -76,8 +97,24 @@ class WarmUp:
                 async with asyncio.timeout(_FILL_POLL_S):
                     await self._is_current.wait()
         await self._copy_from_peers(attempts)
+        while await self._needs_copy() and self._has_other_builder(attempts):
+            if not self._waits_for_builder:
+                log.info("waiting for the row store of another instance on this machine")
+            self._waits_for_builder = True
+            await asyncio.sleep(_FILL_POLL_S)
+            await self._copy_from_peers(attempts)
         # The saved file may have indexes for an ALTER TABLE that never committed.
         apply_prepared_indexes(self._engine)
+
+    def _has_other_builder(self, attempts: dict[str, int]) -> bool:
+        """Take the build lock if it is free. After a failed copy on this machine, another wait would be in vain."""
+        try:
+            if self._build_lock is None or self._build_lock.try_acquire():
+                return False
+        except OSError as error:
+            log.warning("building the row store without waiting for other instances: %s", error)
+            return False
+        return not any(peer.id in attempts for peer in self.peers if not peer.machine)
 
     async def _copy_from_peers(self, attempts: dict[str, int]) -> None:
         while await self._needs_copy() and (peer := self._choose_peer(attempts)) is not None:
@@ -123,7 +160,7 @@ class WarmUp:
                     await on_overdue()
             elif (warming.is_warm and receiver.knows_stored_tables) or not receiver.target[0]:
                 break
-            elif warming.is_filling and warming.activity == Activity.BUILDING:
+            elif warming.is_filling and (warming.activity == Activity.BUILDING or self._waits_for_builder):
                 break  # no instance is faster, as after a restore
             elif is_late:
                 log.warning("accepting clients although the row store is only %g%% warm", warming.percent)

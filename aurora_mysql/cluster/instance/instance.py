@@ -18,6 +18,7 @@ from aurora_mysql.cluster.instance.damaged_file import DamageWatch
 from aurora_mysql.cluster.instance.engine_options import build_engine_options
 from aurora_mysql.cluster.instance.handlers import InstanceRequests
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
+from aurora_mysql.cluster.instance.inheritance import delete_when_saved, prepend_source, take_inherited
 from aurora_mysql.cluster.instance.load_recording import LoadRecording
 from aurora_mysql.cluster.instance.log_settings import build_log_options, build_log_variables
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
@@ -57,6 +58,7 @@ from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine
+from replicas.build_lock import BuildLock
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import Checkpointer
 from replicas.receiver import Receiver
@@ -85,6 +87,7 @@ class Instance:
         self._read_server: ReadServer | None = None
         self._load_recording: LoadRecording | None = None
         self._plan_warm_up: PlanWarmUp | None = None
+        self._inheriting: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
         self._role_lock = asyncio.Lock()
         role = self._role = WriterRole()
@@ -132,13 +135,15 @@ class Instance:
         loop.add_signal_handler(signal.SIGTERM, self._stopping.set)
         loop.add_signal_handler(signal.SIGINT, self._stopping.set)
         await self._metrics.start()
-        context.directory.register_process(context.spec.id, await self._control.start())
+        control_port = await self._control.start()
+        context.directory.register_process(context.spec.id, control_port)
         await self._requests.reload_settings()  # changes before the registration were not announced to this process
         self._heartbeat.start()
         self._ticker.start()
         tasks: list[asyncio.Task[None]] = []
         try:
             await self._start()
+            context.directory.register_process(context.spec.id, control_port, link_port=self._routing.port)
             tuning = malloc_tuning.adapt_to_workload(context.config.memory_bytes, context.idleness)
             tasks.append(asyncio.create_task(tuning))
             await self._serve_until_stopped()
@@ -181,22 +186,28 @@ class Instance:
         reader = context.volume_reader
         first_lsn, known_vdl = await asyncio.to_thread(_read_log_range, reader)
         vdl = known_vdl or 0
+        own_dir = context.directory.instance(context.spec.id)
+        build_lock = BuildLock(context.directory.run / "row-store-build.lock")
+        redo = RedoSource(context.state.cluster_id, reader.read, has_peers=True)
+        inherited = await asyncio.to_thread(take_inherited, context.directory.root, own_dir, context.root, build_lock)
         engine = await open_engine(
-            context.directory.instance(context.spec.id),
+            own_dir,
             instance_id=context.spec.id,
             options=build_engine_options(config, context.root, context.directory.formats),
             bootstrap=bootstrap if postgresql is None else [*bootstrap, postgresql.bootstrap],
             checkpoints=context.checkpoints,
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
-            redo=RedoSource(context.state.cluster_id, reader.read, has_peers=True),
+            redo=redo if inherited is None else prepend_source(redo, inherited),
             vdl=known_vdl,
             read_archive=lambda lsn: context.read_redo(lsn, vdl),
         )
         engine.on_failure = context.on_engine_failure
         if engine.failure is not None:
             context.on_engine_failure(engine.failure)
-        context.warm_up = WarmUp(engine, context.directory.token(), config.warm_timeout_s)
+        context.warm_up = WarmUp(engine, context.directory.token(), config.warm_timeout_s, build_lock)
+        if inherited is not None:
+            self._inheriting = asyncio.create_task(delete_when_saved(engine.row_store, own_dir), name="inheritance")
         context.started_engine = engine
         context.warm_up.start(self._routing.peers)
         assert isinstance(engine.column_store.file, CheckedFile)
@@ -264,6 +275,8 @@ class Instance:
         for service in (context.checkpointer, self._damage_watch):
             if service is not None:
                 service.stop()
+        if self._inheriting is not None:
+            self._inheriting.cancel()
         if self._plan_warm_up is not None:
             await self._plan_warm_up.stop()
         async with self._role_lock:

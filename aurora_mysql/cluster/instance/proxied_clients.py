@@ -22,7 +22,8 @@ from aurora_mysql.session.mysql.server import BACKLOG, SqlServer
 from aurora_mysql.session.routing import link_protocol
 from aurora_mysql.session.routing.link_connection import LinkConnection
 from aurora_mysql.session.routing.read_policy import ReadPolicy
-from replicas.store_transfer import LINK, StoreSender
+from replicas.local_store_copy import LINK
+from replicas.store_transfer import StoreSender
 
 log = logging.getLogger(__name__)
 

@@ -5,6 +5,7 @@
     admin-password    the administrator's initial password, 0600; encrypted in an encrypted cluster
     run/              supervisor.json, <instance>.json, config.json, the supervisor's lock; token, 0600
     instances/<id>/   an instance's DuckDB file, which can be rebuilt
+    inherited/        the row store of a clone's source, until an instance takes it (inherited_store.py)
     volume/az-*/      the data: redo copies and checkpoint chunks
     machine/          the roster of a multi-machine cluster (network/node_directory.py)
     manager/          the manager's state and clusters (manager_dir.py)
@@ -108,6 +109,8 @@ class ProcessDetails(TypedDict, total=False):
     command: list[str]
     #: The host and the port on which the router listens.
     address: list[str | int]
+    #: The port on which an instance accepts links, once it has started.
+    link_port: int
 
 
 class ProcessInfo(ProcessDetails):

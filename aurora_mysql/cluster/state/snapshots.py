@@ -33,6 +33,7 @@ from aurora_mysql.cluster.state.guards import (
     save_guards,
     write_guards,
 )
+from aurora_mysql.cluster.state.inherited_store import StoreSource, inheriting
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.encryption.root_key import RootKey
@@ -55,6 +56,7 @@ class SourceState:
     """This is a state from which a cluster can be created, with the key that decrypts it.
 
     `store` has the chunks, unless they are an export's. `point` adds the redo after `base`, unless that is a snapshot.
+    `row_store` is the cluster whose instances may have a row store for this state.
     """
 
     base: Checkpoint
@@ -63,6 +65,7 @@ class SourceState:
     root: RootKey | None
     store: CheckpointStore | None
     point: RestorePoint | None = None
+    row_store: StoreSource | None = None
 
     def read_formats(self) -> frozenset[str]:
         """Return the formats that the state may contain. Its redo can have newer ones than `base`."""
@@ -176,13 +179,16 @@ class NewCluster:
 def open_point_in_time(directory: DataDir, history: BackupHistory, until_us: int | None) -> Iterator[SourceState]:
     """Pin and yield the state of the cluster in `directory` at `until_us`, or for None at its VDL."""
     with history.at(until_us) as point:
-        yield SourceState(point.base, history.store.chunks, open_keyrings(directory), history.key, history.store, point)
+        store = history.store
+        row_store = StoreSource(directory, history, point, until_us)
+        yield SourceState(point.base, store.chunks, open_keyrings(directory), history.key, store, point, row_store)
 
 
 def create_cluster(source: SourceState, new: NewCluster, progress: OnProgress) -> CreatedCluster:
     """Create a cluster in an empty directory. The file that marks it complete, cluster.json, is written last."""
     directory, key, end = new.directory, _choose_key(source, new), source.point or source.base
-    with filling_directory(directory.root):
+    row_store = None if key.reencrypt else source.row_store
+    with filling_directory(directory.root), inheriting(row_store, directory.root, lambda: progress(0)):
         created = create_from_checkpoint(
             directory.root,
             source.chunks,

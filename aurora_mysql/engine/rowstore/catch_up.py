@@ -40,12 +40,18 @@ _BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
 class RedoSource:
     """The volume that an engine follows. `read` blocks, and yields the existing records between two LSNs.
 
-    With `has_peers`, a store without a file loads large tables only after `Warming.allow_large_loads`.
+    With `has_peers`, a store without a file loads large tables only after `Warming.allow_large_loads`. In a clone,
+    `source_volume_id` names the volume whose history `read` begins with, so that a store of that volume is accepted.
     """
 
     volume_id: str
     read: Callable[[int, int], Iterator[StoredRecord]]
     has_peers: bool = False
+    source_volume_id: str | None = None
+
+    @property
+    def volume_ids(self) -> tuple[str, ...]:
+        return (self.volume_id,) if self.source_volume_id is None else (self.volume_id, self.source_volume_id)
 
 
 @dataclass(slots=True)

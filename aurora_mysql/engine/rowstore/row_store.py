@@ -145,7 +145,7 @@ class RowStore:
     async def replace_file(self, path: Path) -> None:
         """Continue with the saved state at `path`, and start its catch-up. Raises StoreError or OSError."""
         assert self._redo is not None and self._catch_up is None
-        saved = await self._workers.run(open_saved_state, self.file, path, self._redo.volume_id)
+        saved = await self._workers.run(open_saved_state, self.file, path, self._redo.volume_ids)
         if not saved.tables:
             path.unlink()
             return

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -53,11 +53,11 @@ class SavedState:
     tables: list[OpenedTable]
 
 
-def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
+def open_saved_state(file: StoreFile, path: Path, volume_ids: Collection[str]) -> SavedState:
     """Open a saved store beside the current one. Call this on a worker thread. Raises StoreError or OSError."""
     store = file.open_saved(path)
     saved_volume_id, saved = store.read_saved()
-    if saved_volume_id != volume_id:
+    if saved_volume_id not in volume_ids:
         raise StoreError("it belongs to another volume")
     try:
         tables = [table for one in saved if (table := _open_table(store, one)) is not None]
@@ -85,6 +85,10 @@ def _describe(layout: StoreLayout) -> bytes:
     definition = encode_delta(CatalogDelta(tables={("", ""): layout.table}))
     described: bytes = msgpack.packb([definition, layout.kinds, layout.name_indexes()])
     return described
+
+
+def _is_within(position: tuple[int, int] | None, newest: tuple[int, int] | None) -> bool:
+    return newest is None or (position is not None and position[0] <= newest[0] and position[1] <= newest[1])
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,27 +178,33 @@ class Saver:
             self._hold.end_reason, self._hold = reason, None
 
     @asynccontextmanager
-    async def hold(self) -> AsyncIterator[Lease]:
+    async def hold(self, newest: tuple[int, int] | None = None) -> AsyncIterator[Lease]:
         """Save the store, and keep that state in the file. Raises StorageError, StoreError or OSError.
 
         Flushes continue, because redb overwrites no page of the last saved state. Concurrent leases share one state.
+        If the store has passed the LSN or the time in `newest`, its last saved state is kept, unless that has too.
         """
         if self._file.store is not None:
             self._file.store.hurry()
         async with self._lock:
-            hold = self._hold = self._hold or await self._begin_hold()
+            hold = self._hold = self._hold or await self._begin_hold(newest)
         hold.leases += 1
         try:
             with self._file.path.open("rb") as file:
                 self._check(hold)
+                if not _is_within(self._file.saved_position, newest):
+                    raise StorageError("its saved state is later than the clone")
                 yield Lease(file, hold.size_bytes, lambda: self._check(hold))
         finally:
             hold.leases -= 1
             if not hold.leases and hold is self._hold:
                 self.revoke("the lease has ended")
 
-    async def _begin_hold(self) -> _Hold:
-        if (store := await self._save(_HOLD_TIMEOUT_S, spares_disk=False)) is None:
+    async def _begin_hold(self, newest: tuple[int, int] | None) -> _Hold:
+        store = self._file.store
+        if _is_within(self._file.position, newest):
+            store = await self._save(_HOLD_TIMEOUT_S, spares_disk=False)
+        if store is None:
             raise StorageError("the row store can't be saved now")
         size_bytes = store.file_bytes
         room_bytes = max(await self._workers.run(self._file.update_limit, store) - size_bytes, 0)
@@ -230,7 +240,10 @@ class Saver:
             notes = [(table[0], self._make_note(*table[1:])) for table in tables]
             return store.save(self._volume_id, notes, spares_disk)
 
+        position = self._file.position
         is_saved = await self._workers.run(save)
+        if is_saved and store is self._file.store:
+            self._file.saved_position = position
         self._saved = summary if is_saved else None
         return is_saved
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from aurora_mysql.core._native import Filler, Store, StoreError
+from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import StorageError
 from aurora_mysql.util.memory_files import create_memory_file
@@ -41,6 +42,19 @@ _FILL_FLUSH_DELAY_S, _FILL_SAVE_DELAY_S = 25.0, 120.0
 _OVERLOAD_FACTOR, _MIN_OVERLOAD_BYTES = 4, 64 << 20
 
 
+def measure_reserve(disk_bytes: int) -> int:
+    """Return the space that the file leaves free on a disk of this size."""
+    return min(int(disk_bytes * _RESERVED_SHARE), _MAX_RESERVED_BYTES)
+
+
+def open_store(file: IO[bytes], root: RootKey | None, cache_bytes: int) -> Store:
+    """Open the store in `file`, and close that object. Raises StoreError."""
+    # Without a root key the cipher only detects damage, and the file is as readable as DuckDB's beside it.
+    secret = b"" if root is None else root.derive("row store", b"")
+    with file:
+        return Store(file, secret, cache_bytes, _MIN_MEMORY_BYTES)
+
+
 class StoreFile:
     """Belongs to the event loop, apart from the methods that say otherwise.
 
@@ -63,6 +77,8 @@ class StoreFile:
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = 0, 0
+        #: The position at which the file's last save began, or None if it has no saved state.
+        self.saved_position: tuple[int, int] | None = None
         self._directory, self._options, self._executor = directory, options, executor
         self.get_horizon_lsn, self.on_failure = get_horizon_lsn, on_failure
         self.store: Store | None = None
@@ -179,14 +195,12 @@ class StoreFile:
             path.replace(self.path)
             self._release()
             self.store, self._is_in_memory = store, False
+            self.saved_position = store.get_position()
         store.advance(*self.position)
 
     def _open(self, file: IO[bytes], *, is_in_memory: bool) -> Store:
-        root, cache_bytes = self._options.root_key, self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
-        # Without a root key the cipher only detects damage, and the file is as readable as DuckDB's beside it.
-        secret = b"" if root is None else root.derive("row store", b"")
-        with file:
-            return Store(file, secret, cache_bytes, _MIN_MEMORY_BYTES)
+        cache_bytes = self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
+        return open_store(file, self._options.root_key, cache_bytes)
 
     def discard(self, reason: object = None) -> None:
         """Drop the store and delete its file, whose space is freed with the last reference to one of its tables."""
@@ -212,6 +226,7 @@ class StoreFile:
 
     def _release(self) -> None:
         self._earlier_reads, self.store = self.reads, None
+        self.saved_position = None
         self._cancel_timer()
 
     def update_limit(self, store: Store) -> int:
@@ -230,7 +245,7 @@ class StoreFile:
 
     def _measure_disk_limit(self, size_bytes: int) -> int:
         disk = shutil.disk_usage(self._directory)
-        reserved_bytes = min(int(disk.total * _RESERVED_SHARE), _MAX_RESERVED_BYTES)
+        reserved_bytes = measure_reserve(disk.total)
         if size_bytes > _NEGLIGIBLE_BYTES and disk.free < reserved_bytes // 2:
             raise StoreError("the disk is nearly full")
         return min(self._options.row_file_bytes, size_bytes + max(disk.free - reserved_bytes, 0))

@@ -5,6 +5,7 @@ import itertools
 import json
 import logging
 import random
+import sys
 from contextlib import closing
 from dataclasses import replace
 from itertools import cycle, product
@@ -16,11 +17,13 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore import load_policy, saved_state
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
-from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.rowstore.store_file import NEWEST, open_store
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from replicas import store_transfer, warm_up
+from replicas.build_lock import BuildLock
+from replicas.local_store_copy import copy_running
 from replicas.store_transfer import Peer, StoreSender
 from replicas.warm_up import WarmUp
 from tests.support.engine_world import until
@@ -90,7 +93,7 @@ def with_pair(tmp_path, work, root_key=None, **reader_options):
 
         async def accept(stream, connection):
             header = json.loads(await stream.readline())
-            pair.asked = header["instance"]
+            pair.asked = header.get("instance")
             sender.accept(connection.transport, header)
 
         redo = RedoSource(writer.volume.id, writer.volume.read, has_peers=True)
@@ -242,6 +245,49 @@ def test_a_lease_ends_when_the_file_grows_too_much(tmp_path, monkeypatch):
             with pytest.raises(StorageError, match="grown too much"):
                 lease.check()
             assert not store.saver.is_held
+
+    with_pair(tmp_path, work)
+
+
+@pytest.mark.parametrize("does_builder_fail", [False, True])
+def test_an_instance_waits_for_the_builder_on_its_machine(does_builder_fail, tmp_path, caplog):
+    async def work(pair):
+        builder, (peer,) = BuildLock(tmp_path / "lock"), pair.warm_up.peers
+        assert builder.try_acquire()
+        pair.warm_up = WarmUp(pair.reader, "token", 60, BuildLock(tmp_path / "lock"))
+        pair.warm_up.start([replace(peer, has_tables=False)])
+        pair.warm_up.mark_current()
+        await pair.warm_up.wait_until_warm(RECEIVER, pytest.fail)
+        assert "waiting for the row store of another instance" in caplog.text and pair.loads == []
+        if does_builder_fail:
+            builder.release()
+        else:
+            pair.warm_up.peers = [peer]
+        await pair.assert_filled()
+        assert pair.loads == (["t"] if does_builder_fail else [])
+        builder.release()
+
+    with_pair(tmp_path, work)
+
+
+def test_a_clone_gets_no_state_that_is_later_than_itself(tmp_path):
+    async def work(pair):
+        file, port = pair.writer.engine.row_store.file, pair.warm_up.peers[0].port
+
+        async def copy(newest):
+            await asyncio.to_thread(copy_running, file.path, tmp_path / "copy", port, "token", newest, lambda: None)
+            await until(lambda: not pair.writer.engine.row_store.saver.is_held)
+            store = open_store((tmp_path / "copy").open("r+b"), None, 1 << 20)
+            store.read_saved()
+            return store.get_position()
+
+        first = file.position
+        assert await copy(first) == first
+        await insert(pair.writer, [-1])
+        assert await copy(first) == await copy((sys.maxsize, first[1])) == first
+        assert await copy(file.position) == file.position != first
+        with pytest.raises(StorageError, match="later than the clone"):
+            await copy(first)
 
     with_pair(tmp_path, work)
 
