@@ -23,6 +23,7 @@ import numpy as np
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.columnstore.delta import is_delta_table
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure, is_resource_shortage
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
@@ -104,7 +105,9 @@ def _verify(connection: duckdb.DuckDBPyConnection, lsn: int, time_us: int, needs
     if last_commit != (lsn, time_us or last_commit[1]):
         raise DamagedFileError(f"it ends with the commit {last_commit}, not {(lsn, time_us)}")
     catalog = decode_catalog(meta["catalog"])
-    for name in filter(needs_scan, sorted({table.storage_name for table in catalog.tables.values()})):
+    stored = connection.execute("SELECT table_name FROM duckdb_tables() WHERE database_name = 'vol'").fetchall()
+    names = {table.storage_name for table in catalog.tables.values()} | {it for (it,) in stored if is_delta_table(it)}
+    for name in filter(needs_scan, sorted(names)):
         _scan_table(connection, memory, name)
 
 

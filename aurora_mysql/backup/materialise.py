@@ -43,6 +43,7 @@ from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util import system_memory
+from aurora_mysql.util.formats import Formats
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact, redacted_traceback
 from aurora_mysql.util.unused_packages import hide_pandas
@@ -81,13 +82,19 @@ def materialise(
 
 
 def replay(
-    state: RestorePoint, column_store: ColumnStore, *, failed_before: range, checkpoint_bytes: int = sys.maxsize
+    state: RestorePoint,
+    column_store: ColumnStore,
+    *,
+    failed_before: range,
+    checkpoint_bytes: int = sys.maxsize,
+    formats: Formats | None = None,
 ) -> None:
     """Apply the redo of `state` to the file of its checkpoint. See `CrashedTables` for `failed_before`.
 
     A checkpoint needs memory for all rows since the last one, so one follows each `checkpoint_bytes` of rows.
+    Only with `formats` may the result have deltas, which :class:`RestoredFile` can't read.
     """
-    applier = Applier(column_store, failed_before, large_rows=LARGE_TABLE_ROWS)
+    applier = Applier(column_store, failed_before, LARGE_TABLE_ROWS, formats)
     counters = AutoIncrement(column_store.meta("counters"))
     applied_bytes = 0
     for batch in _batches(_commits(state, column_store.path.parent)):

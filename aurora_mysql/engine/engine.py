@@ -96,7 +96,7 @@ class Engine:
             root=options.root_key,
             file=file,
         )
-        self._applier = Applier(self.column_store, failed_before, load_policy.LARGE_TABLE_ROWS)
+        self._applier = Applier(self.column_store, failed_before, load_policy.LARGE_TABLE_ROWS, options.formats)
         self.local_indexes, self.sorted_keys = self._applier.indexes, self._applier.sorted_keys
         # Admission control limits the threads used by statements. The engine's own calls bypass it.
         self.executor = ThreadPool(_MAX_THREADS, "query", min_threads=options.long_queries + 1)
@@ -391,7 +391,7 @@ class Engine:
                     self.ingested_schema.add(self.collector.lsn, commit)
                 batch = self._ingest(commit, vdl)
                 if commit.schema is not None:
-                    await self.apply_queue.wait(commit.lsn)
+                    await self.apply_queue.wait(commit.lsn, ())
                     self._swap_catalog(commit)
                 self.collector.make_visible(batch)
         if not self.backpressure.has_capacity:
@@ -467,7 +467,7 @@ class Engine:
         Raises:
             CheckpointHeldUpError: while an open transaction predates a schema change.
         """
-        await self.apply_queue.wait(self.visible_lsn)
+        await self.apply_queue.wait(self.visible_lsn, ())
         return await self.apply_queue.checkpoint()
 
     async def checkpoint_for_shutdown(self) -> None:

@@ -130,7 +130,7 @@ class SchemaChanges:
                     )
             else:
                 lsn = await self._log(commit, ctx)
-                await self._engine.apply_queue.wait(lsn)
+                await self._engine.apply_queue.wait(lsn, ())
             ctx.ddl.row_changes = ()
             if changes:
                 self._engine.auto_increment.reset_checks()

@@ -37,6 +37,8 @@ class Format(StrEnum):
     LOWER_CASE_NAMES = "lower_case_names", "0.6.0"
     #: GTIDs with a tag.
     TAGGED_GTIDS = "tagged_gtids", "0.6.0"
+    #: DuckDB files whose large tables lack the changes in their delta tables.
+    STORED_DELTAS = "stored_deltas", "0.6.0"
 
 
 #: The names of the formats that this process can read.

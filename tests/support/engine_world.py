@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import weakref
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import pyarrow as pa
 import pytest
 
 from aurora_mysql.catalog.accounts import User
@@ -243,8 +244,8 @@ def refuse_rows_with(patch: pytest.MonkeyPatch, value: str) -> None:
     """Make applying any row that contains `value` fail with a DuckDB error."""
     insert = RowStatements.insert
 
-    def refusing(self: RowStatements, rows: Sequence[Row]) -> None:
-        if any(value in row for row in rows):
+    def refusing(self: RowStatements, rows: pa.Table) -> None:
+        if any(value in row.values() for row in rows.to_pylist()):
             self._con.execute("SELECT CAST('no number' AS INTEGER)")
         insert(self, rows)
 

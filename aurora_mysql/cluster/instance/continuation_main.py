@@ -61,7 +61,7 @@ def publish_continuation(history: BackupHistory, directory: Path, memory_bytes: 
         stack.callback(tables.close)
         read = partial(history.read_redo, history.reader.read, previous_us=base.commit_time_us)
         state = RestorePoint(store, read, base, history.vdl(), None)
-        replay(state, tables, failed_before=range(0))
+        replay(state, tables, failed_before=range(0), formats=store.formats)
         names = upload_checkpoint(file, file.freeze(), store, stack)
         now_us = time.time_ns() // 1000
         formats = store.formats.read().active

@@ -1,8 +1,8 @@
 """The applier applies commits to the column store in LSN order. No other code changes the DuckDB file.
 
 It runs on its own thread. Each batch of commits is one DuckDB transaction that also advances `applied_lsn`, so a crash
-leaves the file at a commit boundary. The file changes only at a checkpoint, so the metadata is written only then,
-and the changes of large tables may stay in deltas until then.
+leaves the file at a commit boundary. The file changes only at a checkpoint, so the metadata is written only then.
+The changes of large tables may stay in deltas, even across checkpoints.
 """
 
 from __future__ import annotations
@@ -18,26 +18,33 @@ from typing import NamedTuple
 import duckdb
 import msgpack
 
-from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
-from aurora_mysql.engine.columnstore.batch_writer import BatchWriter, get_max_delta_bytes
+from aurora_mysql.engine.columnstore.batch_writer import BatchWriter, TableStates, get_max_delta_bytes
 from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
-from aurora_mysql.engine.columnstore.key_upgrade import record_changed_collations, upgrade_keys
+from aurora_mysql.engine.columnstore.delta_tables import DeltaTables
+from aurora_mysql.engine.columnstore.key_upgrade import upgrade_keys
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
-from aurora_mysql.engine.columnstore.schema_statements import find_drops, list_created, list_dropped, may_copy_rows
+from aurora_mysql.engine.columnstore.row_widths import RowWidths
+from aurora_mysql.engine.columnstore.schema_statements import (
+    find_drops,
+    list_affected,
+    list_created,
+    list_dropped,
+    may_copy_rows,
+)
 from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
+from aurora_mysql.engine.columnstore.value_stats import init_value_stats
 from aurora_mysql.engine.commit_log import is_large
-from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
-from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.errors import StorageError, UnappliableError
 from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import measure_change
+from aurora_mysql.util.formats import FixedFormats, Formats
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
@@ -86,11 +93,16 @@ class Applier:
     """Applies commits. `applied_lsn` is always that of the last commit in DuckDB, and `catalog` matches it."""
 
     def __init__(
-        self, column_store: ColumnStore, failed_before: range = range(0), large_rows: int = sys.maxsize
+        self,
+        column_store: ColumnStore,
+        failed_before: range = range(0),
+        large_rows: int = sys.maxsize,
+        formats: Formats | None = None,
     ) -> None:
         """Load the applied state from the file. See :class:`CrashedTables` for `failed_before`.
 
-        A table loses its indexes when it grows to `large_rows`.
+        A table loses its indexes when it grows to `large_rows`. Without `formats`, every checkpoint merges all deltas,
+        so that the file's tables can be read directly.
         """
         self._column_store = column_store
         self.applied_lsn = column_store.applied_lsn()
@@ -107,6 +119,15 @@ class Applier:
         self._counters: bytes | None = None
         self.indexes = LocalIndexes(column_store, self.catalog, large_rows)
         self.sorted_keys = SortedKeys(column_store)
+        self.widths = RowWidths(column_store.meta("row_widths"))
+        self._delta_tables = DeltaTables(column_store, self.indexes, formats or FixedFormats())
+        self._tables = TableStates(self.indexes, self.sorted_keys, self._delta_tables, self.widths)
+        self._keeps_deltas = formats is not None
+        with column_store.working():
+            column_store.deltas = self._delta_tables.load(self.catalog)
+            self._measure_unknown_widths()
+        #: The tables that had delta tables at the last COMMIT.
+        self._committed_delta_tables = self._delta_tables.prepared
         #: The tables that the open transaction has changed.
         self._changed_tables: dict[int, Table] = {}
         self.rows_since_checkpoint = 0
@@ -125,10 +146,26 @@ class Applier:
         #: The schema change that was executed in the open transaction and is not committed yet.
         self._staged_change: SchemaChange | None = None
 
+    def _measure_unknown_widths(self) -> None:
+        store = self._column_store
+        tables = {table.storage_name: table for table in self.catalog.tables_by_id.values()}
+        if unknown := [
+            table for name, table in tables.items() if name not in self.widths and self.indexes.stored_rows[name]
+        ]:
+            with store.memory.relaxed():
+                for table in unknown:
+                    self.widths.measure(store.root, table)
+        store.reserve_for_values(self.widths.vector_bytes)
+
+    def merge_for_schema_change(self, change: SchemaChange) -> None:
+        """Merge the deltas of the tables that `change` may read or redefine. Raises like :meth:`apply`."""
+        self.merge(list_affected(change, self.catalog))
+
     def stage_schema_change(self, change: SchemaChange) -> None:
         """Execute a schema change that is not logged yet, and leave the transaction open.
 
-        Either :meth:`apply` with that change or :meth:`rollback_schema_change` must follow. No delta may exist.
+        Either :meth:`apply` with that change or :meth:`rollback_schema_change` must follow.
+        :meth:`merge_for_schema_change` must come before.
 
         Raises:
             duckdb.Error: if a statement fails. Nothing has changed then.
@@ -161,14 +198,26 @@ class Applier:
         """
         large = {commit.lsn: commit for commit in commits if is_large(commit)}
         sizes = _measure_tables(list(large.values()))
-        is_streamed = sizes.total() > get_max_delta_bytes(self._column_store)
-        if is_streamed:
+        streamed: Collection[int] = ()
+        if sizes.total() > get_max_delta_bytes(self._column_store):
+            streamed = {table_id for table_id in sizes if not self._can_extend_delta(table_id, commits)}
             # If a transaction deletes a row that it has inserted, its COMMIT copies all its rows in memory.
-            self.merge([name for name, delta in self.deltas.items() if delta.table.id in sizes])
-        batch = _Batch(commits, counters, urgent, merged, large, sizes.total(), sizes if is_streamed else ())
-        with self._column_store.file.waiting_out_outages():
+            self.merge([name for name, delta in self.deltas.items() if delta.table.id in streamed])
+        batch = _Batch(commits, counters, urgent, merged, large, sizes.total(), streamed)
+        with self._column_store.working():
             while commits and not self._try_apply(batch):
                 pass
+
+    def _can_extend_delta(self, table_id: int, commits: Sequence[Commit]) -> bool:
+        """Return True if a table's delta can take the changes in `commits` without becoming due for a merge."""
+        if not self._delta_tables.can_store(table_id) or any(commit.schema for commit in commits):
+            return False
+        name = _get_table(self.catalog, table_id).storage_name
+        changes = [change for commit in commits for change in commit.changes if change.table_id == table_id]
+        rows = sum([len(change.upserts) + len(change.deletes) for change in changes])
+        return not self._tables.is_merge_due(
+            name, rows + (self.deltas[name].changed_rows if name in self.deltas else 0)
+        )
 
     @property
     def deltas(self) -> Mapping[str, Delta]:
@@ -176,23 +225,32 @@ class Applier:
 
     def merge(self, names: Collection[str] | None = None) -> None:
         """Merge the deltas of the tables with these storage names, or all deltas. Raises like :meth:`apply`."""
+        while any(names is None or name in names for name in self.deltas):
+            self._write_deltas(names, is_for_checkpoint=False)
+
+    def write_deltas_for_checkpoint(self) -> None:
+        """Store or merge the deltas, so that the next checkpoint has them. Raises like :meth:`apply`."""
+        if not self._keeps_deltas:
+            self.merge()
+        while any(delta.is_in_memory for delta in self.deltas.values()):
+            self._write_deltas((), is_for_checkpoint=True)
+
+    def _write_deltas(self, merged: Collection[str] | None, *, is_for_checkpoint: bool) -> None:
+        """Run :meth:`BatchWriter.finish` in a transaction of its own, or raise the memory limit for another attempt."""
         store = self._column_store
-        with store.file.waiting_out_outages():
-            while any(names is None or name in names for name in self.deltas):
-                writer = BatchWriter(
-                    store, self.indexes, self.sorted_keys, partial(self._layout, self.catalog), self.applied_lsn
-                )
-                is_written = False
-                try:
-                    store.root.execute(parse_cached(store.root, "BEGIN"))
-                    writer.finish(names)
-                    is_written = True
-                    self._commit(writer, may_lack_memory=True)
-                except Exception as error:
-                    self._roll_back()
-                    # A failed COMMIT may have taken effect, and a second merge would duplicate rows.
-                    if is_written or not store.memory.try_raise_for(error):
-                        raise self._describe_failure(error, self.applied_lsn) from error
+        writer = BatchWriter(store, self._tables, partial(self._layout, self.catalog), self.applied_lsn)
+        is_written = False
+        with store.working():
+            try:
+                store.root.execute(parse_cached(store.root, "BEGIN"))
+                writer.finish(merged, is_for_checkpoint=is_for_checkpoint)
+                is_written = True
+                self._commit(writer, may_lack_memory=True)
+            except Exception as error:
+                self._roll_back()
+                # A failed COMMIT may have taken effect, and a second merge would duplicate rows.
+                if is_written or not store.memory.try_raise_for(error):
+                    raise self._describe_failure(error, self.applied_lsn) from error
 
     def set_indexed(self, table: Table, is_indexed: bool) -> None:
         """Create or drop the indexes of a table, unless it has changed, or they don't fit the memory limit."""
@@ -200,13 +258,14 @@ class Applier:
         if self.catalog.tables_by_id.get(table.id) is not table or (name in self.indexes.unindexed) != is_indexed:
             return
         self.merge([name])
-        with store.file.waiting_out_outages():
+        with store.working():
             try:
                 store.root.execute("BEGIN")
                 if is_indexed:
                     self.indexes.create(table)
                 else:
                     self.indexes.drop(name)
+                    self._delta_tables.prepare(table, is_changing_schema=True)
             except duckdb.Error as error:
                 log.warning("failed to change DuckDB's indexes of %s.%s: %s", table.database, table.name, error)
                 self._roll_back()
@@ -214,6 +273,7 @@ class Applier:
                 return
             with store.memory.relaxed():
                 store.root.execute("COMMIT")
+        self._committed_delta_tables = self._delta_tables.prepared
         self.unevictable_bytes = store.unevictable_bytes()
         self._baseline_bytes = min(self._baseline_bytes, self.unevictable_bytes)
 
@@ -227,17 +287,21 @@ class Applier:
 
     def _commit(self, writer: BatchWriter, *, may_lack_memory: bool) -> None:
         store = self._column_store
+        has_steps_in_memory = any(delta.is_in_memory for delta in writer.deltas.values())
         with (
             store.memory.relaxed() if may_lack_memory else nullcontext(),
             store.delta_lock if store.deltas or writer.deltas else nullcontext(),
         ):
-            store.may_lack_rows |= bool(writer.deltas)  # even a COMMIT that fails may take effect
+            store.may_lack_rows |= has_steps_in_memory  # even a COMMIT that fails may take effect
             store.root.execute(parse_cached(store.root, "COMMIT"))
-            store.deltas, store.may_lack_rows = writer.deltas, bool(writer.deltas)
+            store.deltas = writer.deltas
+            store.may_lack_rows = has_steps_in_memory
+        self._committed_delta_tables = self._delta_tables.prepared
 
     def _roll_back(self) -> None:
         self._staged_change = None
         self._column_store.roll_back()
+        self._delta_tables.prepared = self._committed_delta_tables
         self._layouts.clear()  # their queues of deletes belonged to the transaction
 
     def _describe_failure(self, error: Exception, last_lsn: int, first_lsn: int = sys.maxsize) -> UnappliableError:
@@ -251,9 +315,7 @@ class Applier:
         con, memory = store.root, store.memory
         # The first commit may be several joined ones, with the LSN of the last.
         lsns = range(self.applied_lsn + 1, commits[-1].lsn + 1)
-        writer = BatchWriter(
-            store, self.indexes, self.sorted_keys, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed
-        )
+        writer = BatchWriter(store, self._tables, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed)
         self._changed_tables.clear()
         drops = find_drops(commits)
         try:
@@ -263,7 +325,7 @@ class Applier:
                 if not batch.urgent and not number % _COMMITS_PER_YIELD:
                     yield_gil()
                 if commit.schema is not None:
-                    writer.finish(None)
+                    writer.finish(list_affected(commit.schema, catalog))
                     catalog = self._change_schema(catalog, commit.schema)
                 changes = [one for one in commit.changes if one.table_id not in self.crashed.ids]
                 if drops:
@@ -281,6 +343,9 @@ class Applier:
             merged = {*batch.merged, *(draft.storage_name for draft in catalog.drafts.values())}
             # Only the batch that has a rejected row can mark its table as crashed.
             writer.finish(None if self.crashed.may_fail_again(lsns.start) else merged)
+            for changed in self._changed_tables:
+                if changed in catalog.tables_by_id and changed not in catalog.drafts:
+                    self._delta_tables.prepare(catalog.tables_by_id[changed])
             # Avoid UPDATE: DuckDB can't checkpoint while an open transaction may need the old value.
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
@@ -309,6 +374,7 @@ class Applier:
         self._unmeasured_tables.update(self._changed_tables)
         if any(commit.schema and may_copy_rows(commit.schema) for commit in commits):
             self.indexes.stored_rows = Counter(memory.run_repeatable(store.table_rows))
+            self._measure_unknown_widths()
         has_many_rows = self.rows_applied - self._rows_at_memory_check >= _ROWS_PER_MEMORY_CHECK
         has_many_tables = len(self._unmeasured_tables) >= _TABLES_PER_MEMORY_CHECK
         if has_many_rows or has_many_tables or memory.index_bytes > index_bytes or self._alters_large_table(commits):
@@ -349,6 +415,11 @@ class Applier:
         return self.unevictable_bytes - self._baseline_bytes
 
     @property
+    def unsaved_bytes(self) -> int:
+        """The size of the rows that DuckDB keeps in memory or in temporary files until the next checkpoint."""
+        return self.widths.added_bytes
+
+    @property
     def oldest_read_start_s(self) -> float:
         """The monotonic time at which the oldest open cursor was borrowed."""
         return self._column_store.oldest_read_start_s
@@ -362,15 +433,18 @@ class Applier:
         store, tables = self._column_store, self.catalog.tables_by_id
         if self._prepared_lsn == self.applied_lsn:
             return
-        self.merge()
+        self.write_deltas_for_checkpoint()
+        self.widths.retain({table.storage_name for table in tables.values()})
+        store.reserve_for_values(self.widths.vector_bytes)
         metadata = self.irregular_values.to_metadata(tables) | {
             "commit_time_us": self.applied_time_us.to_bytes(8, "little"),
             "crashed_tables": msgpack.packb(sorted(self.crashed.ids)),
             "letter_cases": self.case_stats.encode(tables),
+            "row_widths": self.widths.encode(),
         }
         if self._counters is not None:
             metadata["counters"] = self._counters
-        with store.file.waiting_out_outages(), store.memory.relaxed():
+        with store.working(), store.memory.relaxed():
             store.root.execute("BEGIN")
             store.put_meta(metadata)
             if self._stored_catalog_version != self.catalog.version:
@@ -381,10 +455,13 @@ class Applier:
 
     def prepare_close(self) -> None:
         """Let the file keep the applied commits when it is closed, unless that would take a merge."""
-        if self._column_store.has_old_metadata and not self.deltas and self._staged_change is None:
+        needs_merge = any(
+            it.is_in_memory and not self._delta_tables.can_store(it.table.id) for it in self.deltas.values()
+        )
+        if self._column_store.has_old_metadata and not needs_merge and self._staged_change is None:
             try:
                 self.prepare_checkpoint()
-            except duckdb.Error as error:
+            except (duckdb.Error, UnappliableError) as error:
                 log.info("the DuckDB file stays at its last checkpoint (%s)", type(error).__name__)
 
     def checkpoint(self) -> int:
@@ -394,39 +471,19 @@ class Applier:
             CheckpointHeldUpError: while an open transaction predates a schema change.
         """
         self.prepare_checkpoint()
-        with self._column_store.file.waiting_out_outages():
+        with self._column_store.working():
             self._column_store.memory.run_repeatable(partial(self.sorted_keys.prepare_checkpoint, self._lacks_indexes))
             tasks = min(1 + self.rows_since_checkpoint // _ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS)
-            self._column_store.checkpoint(0 if self.sorted_keys.indexes else tasks)
+            compacts = not self.sorted_keys.indexes and self.widths.allows_compaction(self.indexes.stored_rows)
+            self._column_store.checkpoint(tasks if compacts else 0)
         self.rows_since_checkpoint = 0
         self._baseline_bytes = self.unevictable_bytes = self._column_store.unevictable_bytes()
         estimates = self._column_store.memory.run_repeatable(self._column_store.table_rows)
         self._column_store.memory.run_repeatable(partial(self.indexes.recount, estimates))
+        self.widths.record_checkpoint(estimates, self.indexes.rows, has_compacted=compacts)
         self.checkpointed_rows = sum(estimates.values())
         self.checkpointed_time_us = self.applied_time_us
         return self.applied_lsn
-
-    def _init_value_stats(self, table: Table, dropped: Sequence[Table], statements: Sequence[str]) -> None:
-        """Initialize the value statistics of a new table, which may have taken over the rows of a dropped one."""
-        self.case_stats.add_table(table)
-        if table.storage_name in self._column_store.unwritten:
-            return
-        before = next((old for old in dropped if old.storage_name == table.storage_name), None)
-        if before is None and not any(s.startswith(f"INSERT INTO vol.main.{table.physical_name} ") for s in statements):
-            return
-        for old in dropped:
-            self.irregular_values.add(table.id, self.irregular_values.get(old.id))
-        record_changed_collations(self._column_store, table, dropped, self.irregular_values)
-        # An added column has the same value in every row, so one row is enough.
-        names = ", ".join(quote(column.name) for column in table.columns)
-        sample = fetch_all(
-            self._column_store.root.execute(f"SELECT {names} FROM vol.main.{table.physical_name} LIMIT 1")
-        )
-        ArrowLayout(table, self.irregular_values, self.case_stats).rows(sample)
-        if before is not None:
-            self.case_stats.inherit(before, table)
-        else:
-            self.case_stats.scan(table, lambda sql: self._column_store.root.execute(sql).fetchall()[0])
 
     def _layout(self, catalog: Catalog, table_id: int) -> RowStatements:
         layout = self._layouts.get(table_id)
@@ -451,12 +508,13 @@ class Applier:
         after = catalog.apply(change.delta)
         self._unmeasured_tables.update(table.id for table in change.delta.defined_tables)
         dropped = catalog.list_replaced(change.delta)
+        init_stats = partial(init_value_stats, self._column_store, self.irregular_values, self.case_stats, change)
         for table in change.delta.defined_tables:
             if table.id in change.delta.drafts:  # a draft replaces no table yet
                 sharing = [old for old in catalog.tables_by_id.values() if old.storage_name == table.storage_name]
-                self._init_value_stats(table, sorted(sharing, key=lambda old: -old.id), change.statements)
+                init_stats(table, sorted(sharing, key=lambda old: -old.id))
             elif table.id not in catalog.tables_by_id:
-                self._init_value_stats(table, dropped, change.statements)
+                init_stats(table, dropped)
                 if table.is_rebuild:  # a later drop would block checkpoints for as long as ALTER TABLE reads
                     self.indexes.drop(table.storage_name)
         for table in dropped:
@@ -467,4 +525,7 @@ class Applier:
         for name in list_dropped(change):
             self.indexes.forget(name)
             unwritten.discard(name)
+        self._delta_tables.follow_schema_change(after)
+        for table in filter(None, change.delta.tables.values()):
+            self._delta_tables.prepare(table, is_changing_schema=bool(change.statements))
         return after

@@ -38,6 +38,8 @@ _MAX_INTERVALS = 4
 _MAX_DEFERRED_INTERVALS = 60
 #: A checkpoint is due when it would free 1/N of DuckDB's memory limit.
 _CHECKPOINT_MEMORY_DIVISOR = 8
+#: It is also due when the rows since the last one take 1/N of that limit, since DuckDB would soon spill them.
+_CHECKPOINT_ROWS_DIVISOR = 2
 #: A checkpoint is also due after this many commits, which a restart would need seconds to replay.
 _CHECKPOINT_COMMITS = 50_000
 #: A tenth of that replay is enough after a pause of this length, and of this many times the last checkpoint's.
@@ -248,9 +250,9 @@ class ApplyQueue:
         if self._failure is not None or self._closing:
             raise StorageError("the applier has stopped") from self._failure
 
-    async def _merge_all(self) -> None:
+    async def _write_deltas(self, work: Callable[[], None]) -> None:
         if self._applier.deltas:
-            await self._run_step(self._applier.merge)
+            await self._run_step(work)
 
     async def flush(self, lsn: int) -> None:
         """Apply everything up to `lsn` now, without expecting reads. Raises like :meth:`wait`."""
@@ -289,11 +291,11 @@ class ApplyQueue:
         # A few earlier rows can join the change's transaction, which skips those of the tables that it drops.
         has_few_rows = self.pending_rows <= self._options.apply_soon_rows
         if self.pending and not (has_few_rows and ignores_rows(change) and not any(one.schema for one in self.pending)):
-            await self.wait(self.pending[-1].lsn)
+            await self.wait(self.pending[-1].lsn, ())
         async with self._lock_for_schema_change():
             if self._failure is not None:
                 raise StorageError("the applier has stopped") from self._failure
-            await self._merge_all()
+            await self._write_deltas(partial(self._applier.merge_for_schema_change, change))
             await run(self._applier.stage_schema_change, change)
             logging = asyncio.ensure_future(commit())
             try:
@@ -338,7 +340,7 @@ class ApplyQueue:
         run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
         async with self.file_lock, self._apply_lock:
             began_s = time.monotonic()
-            await self._merge_all()
+            await self._write_deltas(self._applier.write_deltas_for_checkpoint)
             await run(self._applier.prepare_checkpoint)
             await self._wait_for_short_reads()
             lsn = await run(self._applier.checkpoint)
@@ -409,7 +411,7 @@ class ApplyQueue:
                 event.set()
 
     async def _try_checkpoint(self) -> None:
-        """Checkpoint, unless that is blocked. Each attempt merges the deltas, so they make it rarer."""
+        """Checkpoint, unless that is blocked. An attempt may merge the deltas, so they make it rarer."""
         if self._applier.deltas and time.monotonic() < self._retry_at_s:
             return
         try:
@@ -443,6 +445,7 @@ class ApplyQueue:
             or (10 * replayed >= _CHECKPOINT_COMMITS and time.monotonic() >= self._cheap_at_s)
             or self._commits_since_checkpoint >= _CHECKPOINT_COMMITS
             or self._applier.reclaimable_bytes > self._options.memory_limit_bytes // _CHECKPOINT_MEMORY_DIVISOR
+            or self._applier.unsaved_bytes > self._options.memory_limit_bytes // _CHECKPOINT_ROWS_DIVISOR
         ):
             return True
         max_rows = self._options.checkpoint_rows

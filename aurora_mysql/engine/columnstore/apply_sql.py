@@ -17,7 +17,6 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.engine.rows.duckdb_values import to_duckdb_param
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
-from aurora_mysql.redo.record import Row
 
 #: Up to this many keys are deleted by their values, which uses DuckDB's index instead of a scan.
 _POINT_DELETE_KEYS = 4
@@ -28,6 +27,10 @@ _MAX_LISTED_KEYS = 2000
 def _can_be_listed(keys: Sequence[Key]) -> bool:
     """Return False if there are too many keys, or if converting them to one type could change a value."""
     return len(keys) <= _MAX_LISTED_KEYS and {type(key[0]) for key in keys} in ({int}, {str}, {bytes})
+
+
+def _restrict(delete: str, places: Sequence[str]) -> list[str]:
+    return [f"{delete} AND {place}" for place in places] or [delete]
 
 
 class _ArrowSource:
@@ -69,11 +72,15 @@ class RowStatements:
         same = " AND ".join(f"{key} = ${number}" for number, key in enumerate(key_names, 1))
         self._delete_one = f"DELETE FROM {name} WHERE {same}"
         self._delete_listed = f"DELETE FROM {name} WHERE {key_names[0]} IN " if len(key_names) == 1 else ""
-        if len(key_names) == 1:
-            self._delete = f"DELETE FROM {name} WHERE {key_names[0]} IN (SELECT k0 FROM {self._keys.name})"
-        else:
-            match = " AND ".join(f"{key} = k.k{number}" for number, key in enumerate(key_names))
-            self._delete = f"DELETE FROM {name} USING {self._keys.name} k WHERE {match}"
+        self._key_names = key_names
+        self._delete = self._build_delete(self._keys.name)
+
+    def _build_delete(self, keys: str) -> str:
+        name = f"vol.main.{self.table.storage_name}"
+        if len(self._key_names) == 1:
+            return f"DELETE FROM {name} WHERE {self._key_names[0]} IN (SELECT k0 FROM {keys})"
+        match = " AND ".join(f"{key} = k.k{number}" for number, key in enumerate(self._key_names))
+        return f"DELETE FROM {name} USING {keys} k WHERE {match}"
 
     def start_net_change(self) -> NetChange:
         return NetChange(*self._key_projections)
@@ -93,28 +100,31 @@ class RowStatements:
         else:
             self._keys.run(self._delete, self.arrow.keys(keys))
 
-    def insert(self, rows: Sequence[Row]) -> None:
-        if rows:
-            self._rows.run(self._insert, self.arrow.rows(rows))
+    def insert(self, rows: pa.Table) -> None:
+        """Insert rows that have their physical layout."""
+        if len(rows):
+            self._rows.run(self._insert, rows)
 
     def replace(self, keys: pa.Table, rows: pa.Table) -> None:
         """Delete `keys` and insert `rows`, which both have their physical layout."""
         if len(keys):
             self._keys.run(self._delete, keys)
-        if len(rows):
-            self._rows.run(self._insert, rows)
+        self.insert(rows)
 
     def merge(self, delta: Delta, places: Sequence[str]) -> None:
         """Write a delta. `places` are conditions that together cover the rows to delete, if such are known."""
-        for sql in [f"{self._delete} AND {place}" for place in places] or [self._delete]:
-            self._keys.run(sql, delta.keys.drop_columns(STEP))
-        if delta.steps == 1:
-            self._rows.run(self._insert, delta.rows.drop_columns(STEP))
+        if delta.steps == 1 and not delta.is_stored:
+            for sql in _restrict(self._delete, places):
+                self._keys.run(sql, delta.keys.drop_columns(STEP))
+            self.insert(delta.rows.drop_columns(STEP))
             return
-        con, rows, keys = self._con, "aurora_delta_rows", "aurora_delta_keys"
-        con.register(rows, delta.rows).register(keys, delta.keys)
+        con, names = self._con, ("aurora_delta_keys", "aurora_delta_rows")
+        con.register(names[0], delta.keys).register(names[1], delta.rows)
+        keys, rows = delta.add_stored(*names)
+        for sql in _restrict(self._build_delete(keys), places):
+            con.execute(sql)
         con.execute(self._insert_from + build_net_rows(rows, keys, self.arrow.key_names))
-        con.unregister(rows).unregister(keys)
+        con.unregister(names[0]).unregister(names[1])
 
     def insert_and_queue_deletes(self, keys: pa.Table, rows: pa.Table) -> None:
         """Run :meth:`replace`, but leave the deletes to :meth:`delete_queued`. Their keys can spill to disk."""
@@ -123,8 +133,7 @@ class RowStatements:
             start = f"CREATE TEMP TABLE {self._queue} AS" if inserted is None else f"INSERT INTO {self._queue}"
             sql = f"{start} SELECT *, CAST($1 AS BIGINT) AS earlier_rows FROM {self._keys.name}"
             self._keys.run(sql, keys, inserted or 0)
-        if len(rows):
-            self._rows.run(self._insert, rows)
+        self.insert(rows)
         self._rows_since_queued = (inserted or 0) + len(rows)
 
     def delete_queued(self) -> None:

@@ -17,7 +17,9 @@ from aurora_mysql.core._native import NetChange
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
+from aurora_mysql.engine.columnstore.delta_tables import DeltaTables
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
+from aurora_mysql.engine.columnstore.row_widths import RowWidths
 from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -26,7 +28,7 @@ from aurora_mysql.redo.spilled_changes import load_change, measure_change
 
 #: A delta is merged when it has changed 1/N of its table, so each changed row pays for scanning N keys.
 MERGE_DIVISOR = 100
-#: All deltas together take at most 1/N of DuckDB's memory limit, on top of it.
+#: The steps of all deltas that are in memory take at most 1/N of DuckDB's memory limit, on top of it.
 _DELTA_MEMORY_DIVISOR = 8
 #: A large commit is converted to Arrow in parts of this size.
 PART_BYTES = 8 << 20
@@ -44,6 +46,19 @@ class _ColumnarChanges:
     rows: list[pa.Table] = field(default_factory=list)
 
 
+@dataclass(frozen=True, slots=True)
+class TableStates:
+    """What the applier knows about the tables between two transactions."""
+
+    indexes: LocalIndexes
+    sorted_keys: SortedKeys
+    delta_tables: DeltaTables
+    widths: RowWidths
+
+    def is_merge_due(self, name: str, changed_rows: int) -> bool:
+        return changed_rows * MERGE_DIVISOR >= self.indexes.rows.get(name, 0)
+
+
 class BatchWriter:
     """Belongs to one transaction. `deltas` replaces those of the store if that commits.
 
@@ -53,14 +68,17 @@ class BatchWriter:
     def __init__(
         self,
         store: ColumnStore,
-        indexes: LocalIndexes,
-        sorted_keys: SortedKeys,
+        tables: TableStates,
         get_statements: Callable[[int], RowStatements],
         first_lsn: int,
         streamed: Collection[int] = (),
     ) -> None:
-        self._store, self._indexes, self._get_statements = store, indexes, get_statements
-        self._first_lsn, self._streamed, self._sorted_keys = first_lsn, streamed, sorted_keys
+        self._store = store
+        self._tables = tables
+        self._indexes = tables.indexes
+        self._get_statements = get_statements
+        self._first_lsn = first_lsn
+        self._streamed = streamed
         self.deltas = dict(store.deltas)
         self._pending: dict[int, NetChange] = {}
         self._columnar: dict[int, _ColumnarChanges] = {}
@@ -104,19 +122,33 @@ class BatchWriter:
             if change.before is None or change.before.upserts is not None:
                 collected.keys.append(change.upserts.table.select(list(table.key_positions)))
 
-    def finish(self, merged: Collection[str] | None) -> None:
-        """Write what was added. Merge the deltas that are due, and those of the tables in `merged`, or all for None."""
+    def finish(self, merged: Collection[str] | None, *, is_for_checkpoint: bool = False) -> None:
+        """Write what was added. Merge the deltas that are due, and those of the tables in `merged`, or all for None.
+
+        Steps that can't stay in memory are stored if possible, and merged otherwise.
+        """
         self._flush()
         for name in list(self._queued):
             self._complete(name)
         free_bytes = get_max_delta_bytes(self._store)
         for name, delta in sorted(self.deltas.items(), key=lambda item: item[1].size_bytes):
-            is_due = delta.changed_rows * MERGE_DIVISOR >= self._indexes.rows.get(name, 0)
-            if merged is None or name in merged or is_due or delta.size_bytes > free_bytes:
+            if merged is None or name in merged or self._tables.is_merge_due(name, delta.changed_rows):
                 self._complete(name)
+            elif delta.is_in_memory and (is_for_checkpoint or delta.size_bytes > free_bytes):
+                if not self._try_store(name):
+                    self._complete(name)
             else:
                 free_bytes -= delta.size_bytes
         self.table_id = None
+
+    def _try_store(self, name: str) -> bool:
+        delta = self.deltas[name]
+        if not self._tables.delta_tables.can_store(delta.table.id):
+            return False
+        self.table_id = delta.table.id
+        self.deltas[name] = self._tables.delta_tables.store(delta)
+        self.merged_bytes += delta.size_bytes
+        return True
 
     def _select_table(self, table_id: int) -> RowStatements:
         self.table_id = table_id
@@ -132,9 +164,10 @@ class BatchWriter:
         if table_id not in self._pending:
             return
         statements = self._select_table(table_id)
-        keys, rows = self._pending.pop(table_id).merge()
-        if self._prepare(statements, len(keys), len(rows)):
-            self._defer(statements, statements.arrow.keys(keys), statements.arrow.rows(rows))
+        keys, net_rows = self._pending.pop(table_id).merge()
+        rows = statements.arrow.rows(net_rows)
+        if self._prepare(statements, len(keys), rows):
+            self._defer(statements, statements.arrow.keys(keys), rows)
         else:
             statements.delete(keys, avoids_scan=not self._store.file.is_complete)
             statements.insert(rows)
@@ -145,27 +178,35 @@ class BatchWriter:
             arrow = statements.arrow
             keys = pa.concat_tables([arrow.physical_keys(ColumnRows(it)) for it in changes.keys] or [arrow.keys(())])
             rows = arrow.to_physical(ColumnRows(pa.concat_tables(changes.rows))) if changes.rows else arrow.rows(())
-            if self._prepare(statements, len(keys), len(rows)):
+            if self._prepare(statements, len(keys), rows):
                 self._defer(statements, keys, rows)
             else:
                 statements.replace(keys, rows)
         self._columnar.clear()
 
-    def _prepare(self, statements: RowStatements, deleted: int, inserted: int) -> bool:
+    def _prepare(self, statements: RowStatements, deleted: int, rows: pa.Table) -> bool:
         """Count the rows of a step, and return whether it must be deferred."""
         table, name = statements.table, statements.table.storage_name
+        inserted, widths = len(rows), self._tables.widths
         self._store.unwritten.discard(name)
+        widths.add(name, inserted, rows.nbytes)
+        self._store.reserve_for_values(widths.vector_bytes)
         self.rows += max(deleted, inserted)
         self._indexes.prepare_growth(name, inserted - deleted)
         self._indexes.stored_rows[name] += inserted
-        if deleted:
-            self._store.memory.reserve_for_deletes(name, deleted, self._indexes.stored_rows[name])
-        if (earlier := self.deltas.get(name) or self._queued.get(name)) is not None:
-            if earlier.table is table:
-                return True
+        if (earlier := self.deltas.get(name) or self._queued.get(name)) is not None and earlier.table is not table:
             self._complete(name)  # a table and its drafts share their storage
             self.table_id = table.id
-        return deleted > 0 and (has_row_ids(table) if table.id in self._streamed else name in self._indexes.unindexed)
+        is_streamed = table.id in self._streamed
+        is_deferred = name in self.deltas or name in self._queued
+        is_deferred |= deleted > 0 and (has_row_ids(table) if is_streamed else name in self._indexes.unindexed)
+        if is_streamed or not is_deferred:
+            self._reserve_for_deletes(name, deleted)
+        return is_deferred
+
+    def _reserve_for_deletes(self, name: str, deleted: int) -> None:
+        if deleted:
+            self._store.memory.reserve_for_deletes(name, deleted, self._indexes.stored_rows[name])
 
     def _defer(self, statements: RowStatements, keys: pa.Table, rows: pa.Table) -> None:
         table, name = statements.table, statements.table.storage_name
@@ -176,11 +217,17 @@ class BatchWriter:
             statements.insert_and_queue_deletes(keys, rows)
         else:
             self.deltas[name] = Delta.start(table, self._first_lsn, keys, rows)
+        if name in self.deltas and self.deltas[name].size_bytes > get_max_delta_bytes(self._store):
+            self._try_store(name)
 
     def _complete(self, name: str) -> None:
         """Make DuckDB's table show all that was deferred."""
         if (delta := self.deltas.pop(name, None)) is not None:
-            self._select_table(delta.table.id).merge(delta, self._sorted_keys.locate(delta))
-            self.merged_bytes += delta.size_bytes
+            self._reserve_for_deletes(name, len(delta.keys) + delta.stored_keys)
+            self._select_table(delta.table.id).merge(delta, self._tables.sorted_keys.locate(delta))
+            self._tables.delta_tables.clear(delta)
+            stored_bytes = self._tables.widths.estimate_bytes(name, delta.stored_rows)
+            self._tables.widths.added_bytes += stored_bytes
+            self.merged_bytes += delta.size_bytes + stored_bytes
         else:
             self._select_table(self._queued.pop(name).table.id).delete_queued()

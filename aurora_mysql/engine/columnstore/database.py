@@ -18,8 +18,8 @@ import os
 import shutil
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from itertools import chain
 from pathlib import Path
 
@@ -31,6 +31,7 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore import filesystem
 from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots, Slot
+from aurora_mysql.engine.columnstore.block_evictor import BlockEvictor
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.eviction_queues import EvictionQueues
 from aurora_mysql.engine.columnstore.filesystem import escape_path
@@ -81,9 +82,12 @@ class ColumnStore:
         file: BlockFile | None = None,
     ) -> None:
         self.path = path
+        self.threads = threads
+        #: True while the applier is changing DuckDB. See :meth:`working`.
+        self._is_working = False
         #: The changes up to `applied_lsn` that the tables lack, by `Table.storage_name`. It is replaced, never changed.
         self.deltas: Mapping[str, Delta] = {}
-        #: True while a checkpoint could claim commits that the tables lack.
+        #: True while a checkpoint could claim commits that neither the tables nor the delta tables have.
         self.may_lack_rows = False
         #: True while `aurora_meta` is older than the tables, so that the file must not be checkpointed.
         self.has_old_metadata = False
@@ -154,7 +158,28 @@ class ColumnStore:
         #: The rows or keys that a statement of the applier reads.
         self.input = Slot("aurora_apply_input")
         connection.register(self.input.name, self.input)
+        self._evictor = BlockEvictor(connection.cursor(), self._get_block_budget)
+        self.memory.on_raised = self._evictor.wake
         self.choose_prefetch(has_lookups=False)
+
+    def _get_block_budget(self) -> int | None:
+        return self.memory.get_budget_bytes() if self._is_working or self._borrowed else None
+
+    def _wake_evictor(self) -> None:
+        if self.memory.get_budget_bytes() is not None:
+            self._evictor.wake()
+
+    @contextmanager
+    def working(self) -> Iterator[None]:
+        """Run a step of the applier, which waits for an unreachable chunk store, and keeps to the blocks' budget."""
+        was_working = self._is_working
+        self._is_working = True
+        self._wake_evictor()
+        try:
+            with self.file.waiting_out_outages():
+                yield
+        finally:
+            self._is_working = was_working
 
     @property
     def root(self) -> duckdb.DuckDBPyConnection:
@@ -213,6 +238,10 @@ class ColumnStore:
         rows = self.memory.run_repeatable(lambda: cursor.execute(parse_cached(cursor, sql)).fetchall())
         return int(rows[0][0])
 
+    def reserve_for_values(self, vector_bytes: int) -> None:
+        """Make room for vectors of this size on DuckDB's threads, and on the applier's. Call on the applier thread."""
+        self.memory.reserve_for_values(vector_bytes, self.threads + 1)
+
     def has_headroom(self, indexes: int) -> bool:
         """Return True if a COMMIT that changes that many `indexes` fits the limit. Call on the applier thread."""
         if not self.memory.has_headroom(0, indexes):
@@ -251,6 +280,7 @@ class ColumnStore:
             is_new = not self._pool
             cursor = self._root.cursor() if is_new else self._pool.pop()
             self._borrowed[id(cursor)] = time.monotonic()
+        self._wake_evictor()
         if is_new:
             self._slots[id(cursor)] = ArrowSlots(cursor)
             try:
@@ -296,7 +326,7 @@ class ColumnStore:
             CheckpointHeldUpError: while an open transaction predates a schema change, or if the disk is too full. A
                 checkpoint that fails halfway would leave DuckDB unusable.
         """
-        assert not (self.deltas or self.has_old_metadata), "a checkpoint has all changes up to its LSN"
+        assert not (self.may_lack_rows or self.has_old_metadata), "a checkpoint has all changes up to its LSN"
         if shutil.disk_usage(self.path.parent).free < self.unevictable_bytes() + _CHECKPOINT_BYTES:
             raise CheckpointBlockedError("the disk is full: not enough space for a checkpoint")
         try:
@@ -318,10 +348,13 @@ class ColumnStore:
                 cursor.close()
             self._pool.clear()
         if not (self.may_lack_rows or self.has_old_metadata):
+            self._is_working = True
+            self._wake_evictor()
             try:
                 self._stats_cursor.execute("SET max_vacuum_tasks = 0; CHECKPOINT vol")
             except duckdb.Error as error:
                 log.info("the DuckDB file stays at its last checkpoint (%s)", type(error).__name__)
+        self._evictor.close()
         self._stats_cursor.close()
         self._root.close()
         self.file.close()

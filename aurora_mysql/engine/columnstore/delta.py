@@ -1,7 +1,8 @@
 """The delta of a large table: its changes that the applier has converted, but not yet merged into DuckDB's table.
 
 Deleting any number of keys from a table without an index scans its key column, so changes are collected first. DuckDB's
-table is always a committed state, just an older one. Deltas exist only in memory, and every checkpoint merges them.
+table is always a committed state, just an older one. A delta's newest steps are in memory, and its earlier ones may be
+stored in two DuckDB tables (delta_tables.py).
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ class Delta:
     """A sequence of steps, each of which deletes its `keys` and then inserts its `rows`. Snapshots share it.
 
     Both tables have the layout of `ArrowLayout`, and the column :data:`STEP`. No change is older than `first_lsn`.
+    `stored_keys` and `stored_rows` count the further ones that are in the delta tables.
     """
 
     table: Table
@@ -32,6 +34,8 @@ class Delta:
     keys: pa.Table
     rows: pa.Table
     steps: int = 1
+    stored_keys: int = 0
+    stored_rows: int = 0
 
     @classmethod
     def start(cls, table: Table, lsn: int, keys: pa.Table, rows: pa.Table) -> Delta:
@@ -43,11 +47,37 @@ class Delta:
 
     @property
     def changed_rows(self) -> int:
-        return max(len(self.keys), len(self.rows))
+        return max(self.stored_keys + len(self.keys), self.stored_rows + len(self.rows))
+
+    @property
+    def is_stored(self) -> bool:
+        """True if any step is in the delta tables."""
+        return bool(self.stored_keys or self.stored_rows)
+
+    @property
+    def is_in_memory(self) -> bool:
+        """True if any step is only in memory."""
+        return bool(len(self.keys) or len(self.rows))
+
+    def add_stored(self, keys: str, rows: str) -> tuple[str, str]:
+        """Return the relations of all keys and rows, given those of the ones in memory."""
+        if not self.is_stored:
+            return keys, rows
+        stored_keys, stored_rows = name_delta_tables(self.table.id)
+        return f"(FROM {stored_keys} UNION ALL FROM {keys})", f"(FROM {stored_rows} UNION ALL FROM {rows})"
 
     @property
     def size_bytes(self) -> int:
         return int(self.keys.get_total_buffer_size() + self.rows.get_total_buffer_size())
+
+
+def name_delta_tables(table_id: int) -> tuple[str, str]:
+    """Return the names of the DuckDB tables for the keys and the rows of a table's delta."""
+    return f"vol.main.t{table_id}_delta_keys", f"vol.main.t{table_id}_delta_rows"
+
+
+def is_delta_table(name: str) -> bool:
+    return name.endswith(("_delta_keys", "_delta_rows"))
 
 
 def add_step(table: pa.Table, step: int) -> pa.Table:

@@ -24,6 +24,13 @@ def should_purge(records: int, blocks_bytes: int) -> bool:
     return blocks_bytes <= min(_MAX_BYTES, records * _RECORD_BYTES * _PURGE_RATIO)
 
 
+def evict_all(connection: duckdb.DuckDBPyConnection) -> None:
+    """Evict every block that no statement is using. The memory limit stays as it is, so no statement can fail."""
+    # DuckDB rejects the limit after evicting all it can, or earlier if spilling fills the disk.
+    with suppress(duckdb.OutOfMemoryException, duckdb.IOException):
+        connection.execute("SET memory_limit = '0B'")
+
+
 class EvictionQueues:
     """The eviction queues of one database. Use only on the thread that owns `connection`."""
 
@@ -40,6 +47,4 @@ class EvictionQueues:
             " FROM duckdb_memory()"
         ).fetchall()
         if should_purge(records, blocks_bytes):
-            # DuckDB rejects the limit after evicting all it can, or earlier if spilling fills the disk.
-            with suppress(duckdb.OutOfMemoryException, duckdb.IOException):
-                self._connection.execute("SET memory_limit = '0B'")
+            evict_all(self._connection)

@@ -12,6 +12,7 @@ from collections import Counter
 from aurora_mysql.catalog.duckdb_schema import list_lookup_keys, quote, stored_names
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.delta import is_delta_table
 
 #: A transaction that predates a change of indexes blocks checkpoints. One of this age may stay open for hours.
 _LONG_READ_S = 10.0
@@ -45,6 +46,8 @@ class LocalIndexes:
         """Count the tables that seem to be small, but are large by DuckDB's `estimates`, which include deleted rows."""
         self.stored_rows = Counter(estimates)
         for name, estimate in estimates.items():
+            if is_delta_table(name):
+                continue
             if estimate < self.large_rows:
                 self.rows[name] = min(self.rows.get(name, estimate), estimate)
             elif not self.is_large(name) and self._count(name) >= self.large_rows and name not in self.unindexed:

@@ -8,6 +8,9 @@ Indexes therefore count for at most half of the limit, which grows by the rest, 
 
 The marks of deleted rows can't be evicted either, and count as indexes do. The limit grows before a DELETE, because one
 that runs out of memory leaves marks that no ROLLBACK removes, so it can't be repeated.
+
+With wide rows, the limit also has room for the values that scans hold. Cached blocks must not fill that room, nor that
+of a raised limit, so they have a separate *budget*, which block_evictor.py enforces.
 """
 
 from __future__ import annotations
@@ -32,6 +35,10 @@ _RAISE_TIMEOUT_S, _RETRY_INTERVAL_S = 10.0, 0.01
 _INDEX_OVERHEAD_BYTES = 9 << 18
 #: Deleting one row takes a mark for each row of its vector. A mark has 8 bytes, and the rest is DuckDB's overhead.
 _VECTOR_ROWS, _MARK_BYTES = 2048, 10
+#: Vectors need extra room if one takes more than 1/N of the normal limit.
+_WIDE_VECTOR_DIVISOR = 32
+#: A thread holds this many copies of a vector. DuckDB rounds their buffers up to a power of two.
+_VECTOR_COPIES = 4
 _MEASURE_INDEXES = "SELECT memory_usage_bytes FROM duckdb_memory() WHERE tag = 'ART_INDEX'"
 
 _T = TypeVar("_T")
@@ -49,10 +56,17 @@ class MemoryLimit:
         self.index_bytes = 0
         #: What running schema changes need on top of the limit. The event loop sets it, for the next restoration.
         self.reserved_bytes = 0
+        self._values_bytes = 0
+        #: Called after the limit has been raised above the budget.
+        self.on_raised: Callable[[], None] = lambda: None
         #: The deleted rows and the most memory that their marks can take, by table, and the sum of that memory.
         self._marks: dict[str, tuple[int, int]] = {}
         self._mark_bytes = 0
         self._set(normal_bytes)
+
+    @property
+    def mark_bytes(self) -> int:
+        return self._mark_bytes
 
     def reserve_for_deletes(self, name: str, deleted: int, stored_rows: int) -> None:
         """Make room for the marks of `deleted` more rows, anywhere among a table's `stored_rows`."""
@@ -64,13 +78,28 @@ class MemoryLimit:
         if (target_bytes := self._compute_target_bytes()) > self._limit_bytes:
             self._raise(target_bytes)
 
+    def reserve_for_values(self, vector_bytes: int, threads: int) -> None:
+        """Make room for `threads` that work on vectors of this size. The end of :meth:`relaxed` lowers the limit."""
+        is_wide = vector_bytes * _WIDE_VECTOR_DIVISOR > self.normal_bytes
+        self._values_bytes = _VECTOR_COPIES * threads * vector_bytes if is_wide else 0
+        if (target_bytes := self._compute_target_bytes()) > self._limit_bytes:
+            self._raise(target_bytes + self._values_bytes // 4)  # the vectors of a growing table grow with each batch
+
+    def get_budget_bytes(self) -> int | None:
+        """Return the memory that blocks may take, or None if DuckDB's limit enforces that. Any thread may call this."""
+        budget_bytes = self._compute_budget_bytes()
+        return budget_bytes if budget_bytes < self._limit_bytes else None
+
     def release_deletes(self) -> None:
         """Record that a checkpoint has freed the marks. The end of :meth:`relaxed` lowers the limit."""
         self._marks, self._mark_bytes = {}, 0
 
-    def _compute_target_bytes(self) -> int:
+    def _compute_budget_bytes(self) -> int:
         needed_bytes = self.index_bytes + self._mark_bytes + self.normal_bytes // 2
-        wanted_bytes = max(self.normal_bytes, needed_bytes) + self.reserved_bytes
+        return max(self.normal_bytes, min(needed_bytes, self._system_bytes // 2))
+
+    def _compute_target_bytes(self) -> int:
+        wanted_bytes = self._compute_budget_bytes() + self._values_bytes + self.reserved_bytes
         return max(self.normal_bytes, min(wanted_bytes, self._system_bytes // 2))
 
     def is_ample(self, needed_bytes: int, indexes: int) -> bool:
@@ -129,7 +158,8 @@ class MemoryLimit:
         deadline_s = time.monotonic() + _RAISE_TIMEOUT_S
         while True:
             try:
-                return self._set(limit_bytes)
+                self._set(limit_bytes)
+                return self.on_raised()
             except duckdb.OutOfMemoryException:
                 if time.monotonic() > deadline_s:
                     raise

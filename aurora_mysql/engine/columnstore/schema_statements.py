@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.redo.record import Commit, SchemaChange
 
 _CREATE_OR_DROP = re.compile(r"CREATE TABLE [\w.]+ \(|CREATE INDEX |DROP (TABLE|VIEW) ")
@@ -20,6 +21,14 @@ def ignores_rows(change: SchemaChange) -> bool:
 
 def may_copy_rows(change: SchemaChange) -> bool:
     return not all(_CREATE_OR_DROP.match(sql) or _REDEFINITION.match(sql) for sql in change.statements)
+
+
+def list_affected(change: SchemaChange, catalog: Catalog) -> set[str] | None:
+    """Return the storage names of the tables that a change of `catalog` reads or redefines, or None if any may be."""
+    if may_copy_rows(change):
+        return None
+    tables = [*change.delta.defined_tables, *catalog.list_replaced(change.delta)]
+    return {*(table.storage_name for table in tables), *list_dropped(change)}
 
 
 def list_created(change: SchemaChange) -> list[str]:

@@ -63,6 +63,7 @@ def _overlay_delta(slots: ArrowSlots, delta: Delta, source: str) -> str:
     layout = ArrowLayout(delta.table)
     keys = slots.put(f"aurora_delta_keys_{delta.table.id}", delta.keys)
     rows = slots.put(f"aurora_delta_rows_{delta.table.id}", delta.rows)
+    keys, rows = delta.add_stored(keys, rows)
     names = ", ".join(f"b.{quote(name)}" for name in [*layout.names, *layout.hidden_names])
     kept = f"SELECT {names} FROM {source} b ANTI JOIN {keys} k ON {match_keys('b', layout.key_names)}"
     return f"({kept} UNION ALL SELECT {_select_collated(layout)} FROM {build_net_rows(rows, keys, layout.key_names)})"

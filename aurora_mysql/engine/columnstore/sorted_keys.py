@@ -19,7 +19,7 @@ import pyarrow as pa
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, has_row_ids, key_column_name, quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
-from aurora_mysql.engine.columnstore.delta import Delta
+from aurora_mysql.engine.columnstore.delta import Delta, name_delta_tables
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
@@ -146,7 +146,13 @@ class SortedKeys:
         if (index := self.indexes.get((table.id, column))) is None or pa.types.is_temporal(keys.type):
             return []
         max_values = _get_max_values(index) if self._store.file.is_complete else _MAX_VALUES_IF_INCOMPLETE
-        return self._search(index, column, keys.to_pylist(), index.end_row_id) if len(keys) <= max_values else []
+        if len(keys) + delta.stored_keys > max_values:
+            return []
+        values = keys.to_pylist()
+        if delta.stored_keys:
+            sql = f"SELECT k0 FROM {name_delta_tables(table.id)[0]}"
+            values += self._store.root.sql(sql).to_arrow_table().column(0).to_pylist()
+        return self._search(index, column, values, index.end_row_id)
 
     def _search(self, index: _Index, column: str, values: Sequence[object], end: int) -> list[str]:
         """Return conditions on row ids that cover the rows with `values`, or none if the index is gone."""

@@ -178,7 +178,7 @@ async def wait_until_applied(tx: Transaction, table: Table) -> None:
     last_lsn = get_last_lsn(tx, table)
     if last_lsn > tx.engine.applied_lsn:
         with Waiting(tx.ctx, Wait.DUCKDB):
-            await tx.engine.apply_queue.wait(last_lsn)
+            await tx.engine.apply_queue.wait(last_lsn, [table])
 
 
 @asynccontextmanager

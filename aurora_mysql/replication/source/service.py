@@ -105,7 +105,7 @@ class BinlogService:
         lsn = engine.visible_lsn  # first, so that the count of transactions includes it
         if state.progress.transactions == self._transactions:  # nothing is pending, so older redo may be gone
             state = LogState(state.progress._replace(lsn=lsn), state.files)
-        await engine.apply_queue.wait(engine.visible_lsn)  # the catalog follows a schema change only after this
+        await engine.apply_queue.wait(engine.visible_lsn, ())  # the catalog follows a schema change only after this
         stored = store.LogStore(engine, state, self._handle_write) if self._writer is None else self._writer.store
         stored.reset(state)  # running dumps keep using the store of a writer that has failed
         self._writer = LogWriter(self._services, stored, self._capture, read_redo, self._wakeup)

@@ -1,0 +1,79 @@
+"""Keeps DuckDB's cached blocks within their budget while its memory limit is higher.
+
+The limit is raised for work that must not fail, and for the values of wide rows. DuckDB evicts only at its limit, so
+every block that such work passes through would stay in memory. A thread therefore evicts them in DuckDB's place.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable
+
+import duckdb
+
+from aurora_mysql.engine.columnstore.eviction_queues import evict_all
+from aurora_mysql.engine.columnstore.statement_cache import parse_cached
+from aurora_mysql.util.threads import start_thread
+
+log = logging.getLogger(__name__)
+
+#: The thread measures at the shorter interval while the memory use changes.
+_BUSY_INTERVAL_S = 0.02
+_IDLE_INTERVAL_S = 0.1
+#: An eviction empties the whole cache, so the use may exceed the budget by 1/N of it, or by the minimum.
+_SLACK_DIVISOR = 4
+_MIN_SLACK_BYTES = 32 << 20
+_MEASURE = "SELECT sum(memory_usage_bytes) FROM duckdb_memory()"
+
+
+class BlockEvictor:
+    """Owns `connection` and a thread. `get_budget_bytes` returns None while there is nothing to watch."""
+
+    def __init__(self, connection: duckdb.DuckDBPyConnection, get_budget_bytes: Callable[[], int | None]) -> None:
+        self._connection = connection
+        self._get_budget_bytes = get_budget_bytes
+        self._wanted = threading.Event()
+        self._closed = threading.Event()
+        self._thread = start_thread(self._run, "block-evictor")
+
+    def wake(self) -> None:
+        """Make the thread watch the memory, until there is no budget again. Any thread may call this."""
+        self._wanted.set()
+
+    def close(self) -> None:
+        self._closed.set()
+        self._wanted.set()
+        self._thread.join()
+        self._connection.close()
+
+    def _run(self) -> None:
+        while self._wanted.wait():
+            self._wanted.clear()
+            if self._closed.is_set():
+                return
+            try:
+                self._watch()
+            except duckdb.Error as error:  # the applier reports a database that has failed
+                log.info("failed to measure DuckDB's memory (%s)", type(error).__name__)
+
+    def _watch(self) -> None:
+        interval_s = _BUSY_INTERVAL_S
+        used_bytes = 0
+        pinned_bytes = 0
+        while not self._closed.wait(interval_s) and (budget_bytes := self._get_budget_bytes()) is not None:
+            before_bytes = used_bytes
+            used_bytes = self._measure()
+            interval_s = _IDLE_INTERVAL_S if used_bytes == before_bytes else _BUSY_INTERVAL_S
+            pinned_bytes = min(pinned_bytes, used_bytes)
+            if used_bytes > max(budget_bytes, pinned_bytes) + max(budget_bytes // _SLACK_DIVISOR, _MIN_SLACK_BYTES):
+                evict_all(self._connection)
+                pinned_bytes = self._measure()
+
+    def _measure(self) -> int:
+        while True:
+            try:
+                return int(self._connection.execute(parse_cached(self._connection, _MEASURE)).fetchall()[0][0])
+            except duckdb.OutOfMemoryException:  # an oversized query has left no room, and is about to fail
+                if self._closed.wait(_BUSY_INTERVAL_S):
+                    return 0
