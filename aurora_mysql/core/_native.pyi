@@ -558,6 +558,10 @@ class TableWrites:
     is_spilled: bool
     #: Grows with every change.
     version: int
+    #: The approximate size of the rows that :meth:`read_early_changes` has not returned, or 0 if it returns no more.
+    unread_bytes: int
+    #: The stored key at which the other changes start, or None if the early ones are outdated.
+    early_end: bytes | None
 
     def contains(self, key: _Row) -> bool: ...
     def find(self, key: _Row) -> tuple[bool, _Row | None]: ...
@@ -569,6 +573,8 @@ class TableWrites:
     def read_rows(self, start: bytes, size_bytes: int) -> tuple[Rows, Rows, bytes | None]:
         """Return the written and the deleted rows from a stored key on, and the key at which the next part starts."""
     def read_net_changes(self, start: bytes, size_bytes: int) -> tuple[_NetChanges, bytes | None]: ...
+    def read_early_changes(self, size_bytes: int) -> _NetChanges:
+        """Return the next changes in key order, while a statement may be writing greater keys on another thread."""
     def list_net_changes(self) -> _NetChanges:
         """Return the changes in the order of their first writes. None may be spilled."""
 
@@ -1234,7 +1240,12 @@ class RowWriter:
         """Let the core invoke these stored programs by itself."""
     def fork(self) -> RowWriter:
         """Return a writer of the same statement, which can predict rows while this one is paused."""
-    def start(self, operation: Operation, rows: Sequence[Sequence[object]]) -> _WriterStep: ...
+    def start(
+        self, operation: Operation, rows: Sequence[Sequence[object]], slice_s: float | None = None
+    ) -> _WriterStep:
+        """Begin an operation. With `slice_s`, it runs without the GIL, and skips the pauses of that time."""
+    def resume(self, slice_s: float) -> _WriterStep:
+        """Continue after a pause, without the GIL, and skip the pauses of `slice_s`."""
     def answer(self, answer: Sequence[_Row] | TableDescription | None) -> _WriterStep: ...
     def skip_row(self) -> _WriterStep:
         """Answer with an error that IGNORE has turned into a warning."""

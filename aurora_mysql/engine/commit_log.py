@@ -26,7 +26,6 @@ from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.large_body import CompressedChanges
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.redo.spilled_changes import is_spilled
-from aurora_mysql.util.gil import yield_gil
 from aurora_mysql.util.histogram import BOUNDS_S, DurationHistogram
 
 log = logging.getLogger(__name__)
@@ -178,11 +177,16 @@ class CommitLog:
         self.poll()
 
     async def commit(
-        self, commit: Commit, finish: Callable[[], None] | None = None, *, ignores_size_limit: bool = False
+        self,
+        commit: Commit,
+        finish: Callable[[], None] | None = None,
+        *,
+        ignores_size_limit: bool = False,
+        compressed: CompressedChanges | None = None,
     ) -> int:
         """Make `commit` durable and visible; returns its LSN. `finish` runs on the loop once it is decided
         (lock release), whether or not the caller still waits. `ignores_size_limit` is for a prepared transaction,
-        whose rows the volume has already accepted.
+        whose rows the volume has already accepted. `compressed` may have the first of its changes.
 
         Raises:
             MySQLError: 1836 when fenced (an appended commit may still survive), 1114 when disks are full, or rows are
@@ -201,7 +205,7 @@ class CommitLog:
                     spare_bytes = self._volume.spare_bytes
             changes = None
             if is_large(commit) or spare_bytes is not None:
-                changes = await self._loop.run_in_executor(None, self._compress, commit)
+                changes = await self._loop.run_in_executor(None, self._compress, commit, compressed)
                 # These rows would take the space of the checkpoints that can free the disk.
                 if spare_bytes is not None and changes.raw_bytes > spare_bytes:
                     raise mysql_error(ER.RECORD_FILE_FULL, "binary log")
@@ -218,10 +222,12 @@ class CommitLog:
         await future
         return commit.lsn
 
-    def _compress(self, commit: Commit) -> CompressedChanges:
+    def _compress(self, commit: Commit, changes: CompressedChanges | None) -> CompressedChanges:
         """Encode the rows of a large commit, on a worker thread."""
+        if changes is None or not changes.is_start_of(commit.changes):
+            changes = CompressedChanges(self._directory)
         try:
-            changes = CompressedChanges(commit.changes, self._directory, yield_gil)
+            changes.complete(commit.changes)
         except OSError as error:
             log.warning("a temporary file of a large commit has failed: %s", error)
             raise mysql_error(ER.RECORD_FILE_FULL, "redo log") from None

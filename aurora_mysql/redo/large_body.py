@@ -1,7 +1,8 @@
 """Write and read the body of a large commit in bounded memory, one change at a time.
 
 The body is one zstd frame, as every release expects. A worker thread compresses the changes before the commit has its
-time and its counters, so those are added around the compressed blocks as raw blocks (RFC 8878, section 3.1.1.2).
+time, its counters and its number of changes, so those are added around the compressed blocks as raw
+blocks (RFC 8878, section 3.1.1.2).
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from aurora_mysql.redo.header import FLAG_PARTIAL, FLAG_ZSTD, FORMAT, PART_BYTES
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool, get_flags, read_packed
 from aurora_mysql.storage.copies.spilled_records import SpilledRecords
+from aurora_mysql.util.gil import yield_gil
 
 _T = TypeVar("_T")
 
@@ -29,37 +31,78 @@ _STEP_BYTES = 128 << 10
 
 
 class CompressedChanges:
-    """The compressed changes of a commit. The constructor blocks, and calls `pause` between changes.
+    """The compressed `changes` of a commit. One worker thread at a time adds them.
 
-    Raises:
-        TypeError: a row contains a value that is not a storage value. OSError: a temporary file has failed.
+    Adding raises TypeError if a row has a value that is not a storage value, and OSError if a temporary file fails.
     """
 
-    def __init__(self, changes: Sequence[TableChange], directory: Path | None, pause: Callable[[], None]) -> None:
-        file, compressor = SpillFile(directory, MEMORY_BYTES), zstandard.ZstdCompressor(level=1).compressobj()
-        count = msgpack.Packer().pack_array_header(len(changes))
-        start = compressor.compress(count) + compressor.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK)
-        self._frame_header = start[: zstandard.frame_header_size(start)]
-        self._flags, self.raw_bytes = FLAG_ZSTD, len(count)
+    def __init__(self, directory: Path | None) -> None:
+        self._file = SpillFile(directory, MEMORY_BYTES)
+        self._compressor = zstandard.ZstdCompressor(level=1).compressobj()
+        self._frame_header = b""
         self._blocks: list[ReadBlock] = []
-        pending = bytearray(start[len(self._frame_header) :])
-        for change in changes:
-            pause()
-            packed, flags = read_packed(change), get_flags(change)
-            self._flags, self.raw_bytes = self._flags | flags, self.raw_bytes + len(packed)
-            pending += compressor.compress(packed) + compressor.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK)
-            while len(pending) >= PART_BYTES:
-                self._blocks.append(file.append(bytes(memoryview(pending)[:PART_BYTES])))
-                del pending[:PART_BYTES]
-        self._rest = bytes(pending)
-        self.size_bytes = len(self._blocks) * PART_BYTES + len(pending)
-        self.is_spilled = self.size_bytes > MEMORY_BYTES
+        self._rest = bytearray()
+        self._flags = FLAG_ZSTD
+        self._packed_bytes = 0
+        self.changes: list[TableChange] = []
+        #: The flags that each change had when it was added. A commit may drop its before-images later.
+        self._change_flags: list[int] = []
+
+    @property
+    def raw_bytes(self) -> int:
+        return len(self._pack_count()) + self._packed_bytes
+
+    @property
+    def size_bytes(self) -> int:
+        return len(self._blocks) * PART_BYTES + len(self._rest)
+
+    @property
+    def is_spilled(self) -> bool:
+        return self.size_bytes > MEMORY_BYTES
+
+    def add(self, change: TableChange, packed: bytes) -> None:
+        """Append a change, whose encoding is `packed`."""
+        rest = self._rest
+        rest += self._compressor.compress(packed)
+        rest += self._compressor.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK)
+        if not self.changes:
+            self._frame_header = bytes(rest[: zstandard.frame_header_size(rest)])
+            del rest[: len(self._frame_header)]
+        while len(rest) >= PART_BYTES:
+            self._blocks.append(self._file.append(bytes(memoryview(rest)[:PART_BYTES])))
+            del rest[:PART_BYTES]
+        self.changes.append(change)
+        self._change_flags.append(get_flags(change))
+        self._flags |= self._change_flags[-1]
+        self._packed_bytes += len(packed)
+
+    def is_start_of(self, changes: Sequence[TableChange]) -> bool:
+        """Return True if `changes` begin with those that were added, as they were then."""
+        return len(changes) >= len(self.changes) and all(
+            change is added and get_flags(change) == flags
+            for change, added, flags in zip(changes, self.changes, self._change_flags, strict=False)
+        )
+
+    def complete(self, changes: Sequence[TableChange]) -> None:
+        """Add the remaining ones of `changes`, for which :meth:`is_start_of` must be true."""
+        for change in changes[len(self.changes) :]:
+            yield_gil()
+            self.add(change, read_packed(change))
+
+    def _pack_count(self) -> bytes:
+        count: bytes = msgpack.Packer().pack_array_header(len(self.changes))
+        return count
 
     def build_records(self, head: bytes, tail: bytes, flags: int) -> Sequence[bytes]:
         """Return the payloads of the body that has these changes between `head` and `tail`, without I/O."""
+        assert self.changes, "the first change brings the frame's header"
         length = RAW_LENGTH.pack(len(head) + self.raw_bytes + len(tail))
-        start = length + self._frame_header + _build_raw_blocks(head, is_last=False)
-        end, blocks, flags = self._rest + _build_raw_blocks(tail, is_last=True), self._blocks, flags | self._flags
+        start = length + self._frame_header + _build_raw_blocks(head + self._pack_count(), is_last=False)
+        end, blocks, flags = (
+            bytes(self._rest) + _build_raw_blocks(tail, is_last=True),
+            self._blocks,
+            flags | self._flags,
+        )
         last_blocks = [end[offset : offset + PART_BYTES] for offset in range(0, len(end), PART_BYTES)]
         sizes = [PART_BYTES] * len(blocks) + list(map(len, last_blocks))
         if len(sizes) == 1:

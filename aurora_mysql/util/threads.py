@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from functools import partial
 from typing import ClassVar, Protocol, TypeVar
@@ -43,6 +43,18 @@ async def create_on_thread(executor: Executor, create: Callable[[], _T], close: 
 
         future.add_done_callback(close_unused)
         raise
+
+
+async def read_ahead(items: Iterator[_T]) -> AsyncIterator[_T]:
+    """Yield `items`, of which none is None. A worker thread computes the next one while the caller uses the last."""
+    start_next = partial(asyncio.get_running_loop().run_in_executor, None, partial(next, items, None))
+    future = start_next()
+    try:
+        while (item := await future) is not None:
+            future = start_next()
+            yield item
+    finally:
+        future.cancel()
 
 
 class JobWrapper(Protocol):

@@ -153,6 +153,10 @@ class LockManager:
             if (resume := self.on_woken.get(owner_id)) is not None:
                 resume()
 
+    def abandon_wait(self, owner: LockOwner) -> None:
+        """Leave the queue that `owner` has joined, if any, instead of calling :meth:`wait`."""
+        self.native.end_wait(owner.ids, True)
+
     async def wait(self, owner: LockOwner, timeout_s: float, deadlock_errno: int = ER.LOCK_DEADLOCK) -> None:
         """Wait in the queue that `owner` has joined. Raises the errors of :meth:`acquire`."""
         session, loop, began_s = owner.session, asyncio.get_running_loop(), time.perf_counter()

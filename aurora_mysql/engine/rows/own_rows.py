@@ -118,10 +118,10 @@ class OwnRows:
             rows, old_values, deleted, _ = self.native.list_net_changes()
             return [build_change(self.keys, rows, old_values, deleted)] if rows or deleted else []
         with reporting_spill_errors():
-            return await asyncio.to_thread(list, map(spool.add, self._read_changes()))
+            return await asyncio.to_thread(list, map(spool.add, self.read_changes()))
 
-    def _read_changes(self) -> Iterator[TableChange]:
-        start: bytes | None = b""
+    def read_changes(self, start: bytes | None = b"") -> Iterator[TableChange]:
+        """Yield the net effect in parts, in key order from a stored key on. Any thread may call this."""
         while start is not None:
             (rows, old_values, deleted, _), start = self.native.read_net_changes(start, PART_BYTES)
             if rows or deleted:

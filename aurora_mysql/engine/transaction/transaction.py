@@ -14,6 +14,8 @@ from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.locks.report import list_held
+from aurora_mysql.engine.rows import commit_encoder
+from aurora_mysql.engine.rows.commit_encoder import CommitEncoder
 from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
 from aurora_mysql.engine.state import EngineState
@@ -46,6 +48,8 @@ class Transaction:
     locks_at_escalation = 0
     #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
     prefetched: dict[tuple[int, str], tuple[int, dict[Key, Row | None]]] | None = None
+    #: Exists from when a table has many rows until the transaction ends.
+    _encoder: CommitEncoder | None = None
 
     def __init__(self, engine: EngineState, ctx: ClientSession, handle: _native.Transaction) -> None:
         self.engine, self.ctx, self.handle, self.id = engine, ctx, handle, handle.id
@@ -231,25 +235,48 @@ class Transaction:
             raise mysql_error(ER.SP_DOES_NOT_EXIST, "SAVEPOINT", name)
         return found
 
-    async def freeze(self) -> tuple[list[TableChange], list[TableChange]]:
+    def encode_early(self, table: Table) -> None:
+        """Let a worker thread prepare the redo of the rows that a statement has written to `table` so far.
+
+        Only autocommit does this, because an idle transaction would keep the encoder's memory.
+        """
+        if not self.autocommit or table.temporary or self.handle.list_written_tables()[:1] != [table.id]:
+            return
+        own = self.own_rows(table)
+        if self._encoder is None and own.native.unread_bytes >= commit_encoder.MIN_BYTES:
+            self._encoder = CommitEncoder(self.engine.directory)
+        if self._encoder is not None:
+            self._encoder.encode_early(own)
+
+    async def freeze(self, *, will_log: bool = False) -> tuple[list[TableChange], list[TableChange]]:
         """End reading and writing, and return the changes of stored tables and those of temporary tables.
 
-        The locks and rows stay until :meth:`discard`. Raises 1114 if the disk or the temporary tables have no room.
+        With `will_log`, large changes are also compressed for the redo. The locks and rows stay until :meth:`discard`.
+        Raises 1114 if the disk or the temporary tables have no room.
         """
         self.handle.deactivate()
         if self.id in self.engine.read_views:
             await self.engine.read_views.close(self.id)
-        changes, spool = list[TableChange](), ChangeSpool(self.engine.directory)
-        for table_id in self.handle.list_written_tables():
-            # A temporary table may have been dropped, but Python has written it, and so has its keys.
-            if (own := self._own_rows.get(table_id)) is None:
-                own = self.own_rows(self.engine.catalog.tables_by_id[table_id])
-            changes += await own.collect_changes(spool)
-        temporary = [change for change in changes if change.table_id >= FIRST_ID]
-        if temporary:
-            changes = [change for change in changes if change.table_id < FIRST_ID]
+        # A temporary table may have been dropped, but Python has written it, and so has its keys.
+        written = [
+            self._own_rows[table_id]
+            if table_id in self._own_rows
+            else self.own_rows(self.engine.catalog.tables_by_id[table_id])
+            for table_id in self.handle.list_written_tables()
+        ]
+        stored = [own for own in written if own.keys.table.id < FIRST_ID]
+        if will_log and self._encoder is None and any(map(commit_encoder.is_worth_encoding, stored)):
+            self._encoder = CommitEncoder(self.engine.directory)
+        changes = await (self._collect_changes(stored) if self._encoder is None else self._encoder.collect(stored))
+        if temporary := await self._collect_changes([own for own in written if own.keys.table.id >= FIRST_ID]):
             await self.ctx.temporary.check_capacity(temporary)
         return changes, temporary
+
+    async def _collect_changes(self, tables: list[OwnRows]) -> list[TableChange]:
+        if not tables:
+            return []
+        spool = ChangeSpool(self.engine.directory)
+        return [change for own in tables for change in await own.collect_changes(spool)]
 
     async def commit(self) -> int:
         """Log the changes, and end the transaction once they are visible. Return their LSN, or 0 if there are none.
@@ -261,7 +288,7 @@ class Transaction:
             return 0
         engine, ctx = self.engine, self.ctx
         try:
-            changes, temporary = await self.freeze()
+            changes, temporary = await self.freeze(will_log=True)
             if changes:
                 changes += await collect_history(engine, self.handle)
                 if engine.global_read_lock.is_requested:
@@ -278,7 +305,11 @@ class Transaction:
         if changes:
             try:
                 with Waiting(ctx, Wait.COMMIT):
-                    lsn = await log.commit(log.annotate(commit, ctx), lambda: self._end_commit(commit.lsn))
+                    lsn = await log.commit(
+                        log.annotate(commit, ctx),
+                        lambda: self._end_commit(commit.lsn),
+                        compressed=None if self._encoder is None else self._encoder.compressed,
+                    )
             except BaseException:
                 self._leave_session()
                 raise
@@ -343,6 +374,9 @@ class Transaction:
         """Release the locks, rows and snapshots, whether or not the transaction is frozen."""
         self.handle.deactivate()
         self.engine.read_views.release_ended((self.id,))
+        if self._encoder is not None:
+            self._encoder.close()
+            self._encoder = None
         _end_in_slices(self.handle)
 
     def _take_counters(self) -> dict[int, int]:

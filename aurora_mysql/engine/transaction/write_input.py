@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Iterator, Sequence
 from itertools import chain
 
 from aurora_mysql.core._native import Rows, RowSpool
@@ -17,6 +17,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import close
+from aurora_mysql.util.threads import read_ahead
 
 WriteInput = list[Row] | RowSpool
 
@@ -93,6 +94,18 @@ async def read_batches(rows: WriteInput) -> AsyncIterator[Sequence[Row]]:
             batch: Sequence[Row] = await asyncio.to_thread(rows.read, start, BATCH_ROWS)
         else:
             batch = rows[start : start + BATCH_ROWS]
+        start += len(batch)
+        yield batch
+
+
+def read_all_batches(rows: WriteInput) -> AsyncIterator[Sequence[Row]]:
+    """Return :func:`read_batches` for a caller that stops early only to fail. A spool is then read one batch ahead."""
+    return read_ahead(_read_spool(rows)) if isinstance(rows, RowSpool) else read_batches(rows)
+
+
+def _read_spool(spool: RowSpool) -> Iterator[Rows]:
+    start = 0
+    while batch := spool.read(start, BATCH_ROWS):
         start += len(batch)
         yield batch
 

@@ -13,6 +13,9 @@ from aurora_mysql.sql.result import LocalInfile, Ok
 
 log = logging.getLogger(__name__)
 
+#: About this much of the file is received while the statement inserts the earlier lines.
+_READ_AHEAD_BYTES, _MAX_PACKETS = 4 << 20, 4096
+
 
 async def receive_infile(connection: Channel, ctx: SessionContext, request: LocalInfile, timeout_s: float) -> Ok:
     """Request the file, feed it to the statement and return the statement's result.
@@ -43,15 +46,22 @@ class _FileReceiver:
         self._failure: MySQLError | None = None
         self._is_consuming = False
         self._abandon_task: asyncio.Future[None] | None = None
+        self._packets: list[bytes] = []
+        self._packets_bytes = 0
+        #: Set when packets arrive or the file ends, and when the statement takes the packets.
+        self._has_news = asyncio.Event()
+        self._has_room = asyncio.Event()
 
     async def run(self) -> Ok:
         """Feed the whole file to the statement and return its result."""
         self._ctx.on_kill.append(self._handle_kill)
+        receiving = asyncio.ensure_future(self._receive_all())
         try:
-            while chunk := await self._next():
+            while chunk := await self._next(receiving):
                 await self._consume(chunk)
             done = await self._consume(None)
         finally:
+            receiving.cancel()
             self._ctx.on_kill.remove(self._handle_kill)
             if self._abandon_task is not None:
                 await self._abandon_task
@@ -60,14 +70,35 @@ class _FileReceiver:
         assert done is not None
         return done
 
-    async def _next(self) -> bytes:
-        # Cheaper than asyncio.timeout(), which matters because a file has many packets.
-        timer = self._connection.loop.call_later(self._timeout_s, self._connection.close)
+    async def _receive_all(self) -> None:
         try:
-            with Waiting(self._ctx, Wait.CLIENT):
-                return await self._connection.receive()
+            while packet := await self._connection.receive():
+                self._packets.append(packet)
+                self._packets_bytes += len(packet)
+                self._has_news.set()
+                if self._packets_bytes >= _READ_AHEAD_BYTES or len(self._packets) >= _MAX_PACKETS:
+                    self._has_room.clear()
+                    await self._has_room.wait()
         finally:
-            timer.cancel()
+            self._has_news.set()
+
+    async def _next(self, receiving: asyncio.Future[None]) -> bytes:
+        """Return what has arrived since the last call, or nothing at the end of the file."""
+        if not self._packets and not receiving.done():
+            self._has_news.clear()
+            timer = self._connection.loop.call_later(self._timeout_s, self._connection.close)
+            try:
+                with Waiting(self._ctx, Wait.CLIENT):
+                    await self._has_news.wait()
+            finally:
+                timer.cancel()
+        if receiving.done():
+            receiving.result()
+        chunk = b"".join(self._packets)
+        self._packets.clear()
+        self._packets_bytes = 0
+        self._has_room.set()
+        return chunk
 
     async def _consume(self, chunk: bytes | None) -> Ok | None:
         if self._failure is not None:

@@ -45,7 +45,9 @@ def describe(change):
 
 
 def encode(commit, directory):
-    return encode_large_commit(commit, CompressedChanges(commit.changes, directory, lambda: None))
+    changes = CompressedChanges(directory)
+    changes.complete(commit.changes)
+    return encode_large_commit(commit, changes)
 
 
 def assemble(parts, directory):

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import WriteInput, collect_rows, read_batches
+from aurora_mysql.engine.transaction.write_input import WriteInput, collect_rows, read_all_batches
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
@@ -271,7 +271,7 @@ class InsertPlan:
         rows = await read_query(query, inserter.ctx, inserter.tx, params)
         if len(rows) >= MANY_ROWS:
             inserter.compile_for_literals()
-        async for batch in read_batches(rows):
+        async for batch in read_all_batches(rows):
             await inserter.insert_rows(convert_rows(batch, adapt))
 
 

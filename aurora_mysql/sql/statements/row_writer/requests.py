@@ -1,4 +1,4 @@
-"""Runs the row writer on the event loop, and answers its requests."""
+"""Runs the row writer, and answers its requests on the event loop. Long stretches of work run on a worker thread."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from aurora_mysql.engine.transaction.read_view import sees_newest
 from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
-from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
+from aurora_mysql.engine.transaction.write_input import WriteInput, read_all_batches, read_batches
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Run
@@ -40,6 +40,7 @@ from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, par
 from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, is_ignorable
+from aurora_mysql.sql.statements.row_writer.worker_steps import is_long, run_on_worker
 
 #: Stands for the keyword DEFAULT in an input row.
 DEFAULT: Value = object()
@@ -137,7 +138,7 @@ class RowWriter:
         if isinstance(rows, list):
             await self.run(operation, rows)
             return
-        async for batch in read_batches(rows):
+        async for batch in read_all_batches(rows):
             await self.run(operation, batch)
 
     async def run(self, operation: Operation, inputs: Inputs) -> list[Row]:
@@ -161,9 +162,14 @@ class RowWriter:
         return results
 
     async def _run_part(self, native: _native.RowWriter, operation: Operation, part: Inputs) -> list[Row]:
-        step = native.start(operation, part.encode() if isinstance(part, LiteralRows) else part)
+        rows = part.encode() if isinstance(part, LiteralRows) else part
+        if len(rows) >= MANY_ROWS or is_long(rows):
+            step = await run_on_worker(self.tx, self.writer.table, partial(native.start, operation, rows))
+        else:
+            step = native.start(operation, rows)
         while True:
-            if self._time_slice.is_over():
+            # The wait must follow, because only it leaves the queue that the writer has joined. It notices KILL too.
+            if self._time_slice.is_over() and (isinstance(step, list) or step[0] != "wait"):
                 await self._time_slice.yield_now()
             if isinstance(step, list):
                 return step
@@ -180,6 +186,8 @@ class RowWriter:
                 raise
             self.ctx.warn("Warning", error.errno, error.message)
             return native.skip_row()
+        if name == "pause":  # The writer has worked for milliseconds, and will probably go on.
+            return await run_on_worker(self.tx, self.writer.table, native.resume)
         if self._links is not None and name in ("fire", "store"):
             self._links.refresh(native, self.ctx)
         return native.answer(answer)
@@ -275,7 +283,6 @@ class RowWriter:
         await wait_for_lock(self.tx)
 
     async def _on_pause(self, _: TableWriter) -> None:
-        await self._time_slice.yield_now()
         await escalate_locks(self.tx, *self.writer.related.values())
 
     async def _on_fetch_pages(self, _: TableWriter, pages: _native.MissedPages) -> None:

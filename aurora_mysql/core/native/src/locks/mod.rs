@@ -24,7 +24,9 @@ pub mod name;
 pub mod report;
 mod waits;
 
-use std::collections::{BTreeMap, HashMap, btree_map};
+use std::collections::{BTreeMap, btree_map};
+
+use foldhash::HashMap;
 
 use crate::base::ids::{OwnerId, SessionId, TableId};
 use gaps::GapLocks;

@@ -1,5 +1,7 @@
 //! The names of the resources that can be locked.
 
+use std::cmp::Ordering;
+
 use crate::base::ids::TableId;
 use crate::values::inline_key::InlineKey;
 use crate::values::key::with_canonical;
@@ -43,8 +45,30 @@ impl Kind {
 }
 
 /// A kind, followed by encoded values.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Name(InlineKey);
+
+/// Numbers are encoded with their lowest bits first. Comparing from the end makes the locks of consecutive keys
+/// neighbours in a B-tree, so a bulk write finds their nodes in the CPU's cache.
+impl Ord for Name {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        match (&self.0, &other.0) {
+            (InlineKey::Short(a, a_length), InlineKey::Short(b, b_length)) => {
+                (u128::from_le_bytes(*a), a_length).cmp(&(u128::from_le_bytes(*b), b_length))
+            }
+            (InlineKey::Short(..), InlineKey::Long(_)) => Ordering::Less,
+            (InlineKey::Long(_), InlineKey::Short(..)) => Ordering::Greater,
+            (InlineKey::Long(a), InlineKey::Long(b)) => a.cmp(b),
+        }
+    }
+}
+
+impl PartialOrd for Name {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl Name {
     pub fn new<'a>(kind: Kind, values: impl IntoIterator<Item = Value<'a>>) -> Self {

@@ -1,11 +1,11 @@
 //! The engine's handle on the core. Only the event loop calls these methods, unless they say otherwise.
 
-use std::collections::HashMap;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
+use foldhash::HashMap;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 

@@ -26,6 +26,7 @@ struct Spool {
     /// The columns by which the rows are sorted. Ties stay in their order.
     order: Vec<usize>,
     count: usize,
+    size_bytes: usize,
     key: Vec<u8>,
     buffer: SortBuffer,
     runs: Vec<Arc<Run>>,
@@ -41,6 +42,7 @@ impl Spool {
         }
         self.buffer.push(Fields { key: &self.key, prefix_bytes: 0, number: self.count, value: row });
         self.count += 1;
+        self.size_bytes += row.len();
         if self.buffer.size_bytes() > self.memory_bytes { self.spill() } else { Ok(()) }
     }
 
@@ -59,6 +61,7 @@ impl Spool {
             self.unread = Merge::new(&self.runs, &[], false)?;
         }
         let mut rows = RowSetBuilder::default();
+        rows.data.reserve((self.size_bytes / self.count.max(1) + 1).saturating_mul(count).min(MAX_BATCH_BYTES));
         while rows.len() < count && rows.data.len() < MAX_BATCH_BYTES {
             let record = self.unread.pop()?;
             let Some(next) = record.as_ref().map(|it| it.get()).or(self.buffer.get(start + rows.len())) else { break };

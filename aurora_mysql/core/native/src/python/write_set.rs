@@ -43,6 +43,10 @@ fn encode_change((key, before, row, is_deleted): Change, kinds: &[Kind]) -> PyRe
     Ok((encode_key(&key, kinds)?, RowChange { before: before.map(encode).transpose()?, row: encoded, is_deleted }))
 }
 
+fn measure(change: &RowChange) -> usize {
+    change.measure_images().max(MIN_ROW_BYTES)
+}
+
 #[pyclass(frozen)]
 pub struct TableWrites {
     core: Arc<Core>,
@@ -79,23 +83,30 @@ impl TableWrites {
             let mut next = Some(start);
             // Other sessions may need the transaction's lock meanwhile.
             while let Some(low) = next.take_if(|_| size_bytes > 0) {
-                next = self.try_read(|writes| {
-                    let (mut rows, mut count) =
-                        (writes.search(Search { low: &low, high: &[key::END], ..Search::default() })?, 0);
-                    while let Some(found) = rows.next()? {
-                        if count == SLICE || size_bytes == 0 {
-                            return Ok(Some(found.key().to_vec()));
-                        }
-                        visit(&found.change);
-                        size_bytes = size_bytes.saturating_sub(found.change.measure_images().max(MIN_ROW_BYTES));
-                        count += 1;
-                    }
-                    Ok(None)
-                })?;
+                let changes;
+                (changes, next) =
+                    self.try_read(|writes| writes.copy_range((&low, &[key::END]), SLICE, &mut size_bytes, measure))?;
+                changes.iter().for_each(&mut visit);
             }
             Ok(next)
         };
         run_sized(py, work_bytes, visit_slices).map_err(make_spill_error)
+    }
+
+    /// Continues the early read by a slice. It stays before the greatest key, which the row writer may be changing.
+    fn copy_early_slice(&self, size_bytes: &mut usize) -> io::Result<Vec<RowChange>> {
+        let mut transaction = self.handle.lock().unwrap();
+        let Some(writes) = transaction.writes.get_mut(self.table) else { return Ok(Vec::new()) };
+        let (low, high) = (&writes.early_read.end[..], writes.get_greatest_key().unwrap_or_default());
+        if writes.early_read.is_outdated || high <= low {
+            writes.early_read.unread_bytes = 0;
+            return Ok(Vec::new());
+        }
+        let (changes, next) = writes.copy_range((low, high), SLICE, size_bytes, measure)?;
+        let read_bytes = if next.is_some() { changes.iter().map(RowChange::measure_images).sum() } else { usize::MAX };
+        writes.early_read.end = next.unwrap_or_else(|| high.to_vec());
+        writes.early_read.unread_bytes = writes.early_read.unread_bytes.saturating_sub(read_bytes);
+        Ok(changes)
     }
 }
 
@@ -196,6 +207,30 @@ impl TableWrites {
         let mut rows = WrittenRows::default();
         let next = self.visit(py, start, size_bytes, |change| _ = rows.add(change, 0))?;
         Ok((convert_written(rows), next))
+    }
+
+    #[getter]
+    fn unread_bytes(&self) -> usize {
+        self.read(|writes| if writes.early_read.is_outdated { 0 } else { writes.early_read.unread_bytes })
+    }
+
+    #[getter]
+    fn early_end(&self) -> Option<Vec<u8>> {
+        self.read(|writes| (!writes.early_read.is_outdated).then(|| writes.early_read.end.clone()))
+    }
+
+    fn read_early_changes(&self, py: Python, mut size_bytes: usize) -> PyResult<NetChanges> {
+        let read = || {
+            let mut rows = WrittenRows::default();
+            loop {
+                let changes = self.copy_early_slice(&mut size_bytes)?;
+                changes.iter().for_each(|change| _ = rows.add(change, 0));
+                if size_bytes == 0 || changes.len() < SLICE {
+                    return Ok(convert_written(rows));
+                }
+            }
+        };
+        py.detach(read).map_err(make_spill_error)
     }
 
     fn list_net_changes(&self) -> NetChanges {

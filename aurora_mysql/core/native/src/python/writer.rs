@@ -1,7 +1,8 @@
-//! Runs the row writer on the event loop, where it pauses for Python's answers.
+//! Runs the row writer for Python, on the event loop or on a worker thread. It pauses for Python's answers.
 
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
+use std::time::Instant;
 
 use bumpalo::Bump;
 use pyo3::IntoPyObjectExt;
@@ -28,7 +29,7 @@ use crate::values::{Value, Values, encode_values};
 use crate::write::description::{Plan, Table};
 use crate::write::operation::Operation;
 use crate::write::progress::{Progress, describe_update};
-use crate::write::request::{FETCH_PAGES, PAUSE};
+use crate::write::request::{EncodedRequest, FETCH_PAGES, PAUSE};
 use crate::write::{Answer, Exchange, Input, Mark, Outcome, Stop, Writer};
 
 fn unwrap_programs(programs: Vec<Bound<Program>>) -> Vec<Arc<crate::exec::machine::Program>> {
@@ -110,6 +111,13 @@ enum Inputs {
 }
 
 impl Inputs {
+    fn get_encoded(&self, number: usize) -> &[u8] {
+        match self {
+            Self::Objects(inputs) => &inputs[number].0,
+            Self::Encoded(rows) => rows.get(number).unwrap_or_default(),
+        }
+    }
+
     fn decode<'a>(&'a self, arena: &'a Bump, number: usize, width: usize) -> Option<Input<'a>> {
         match self {
             Self::Objects(inputs) => Some(inputs.get(number)?.decode(arena, number)),
@@ -154,6 +162,7 @@ impl Statement {
             writer.replace_work(work);
             while measure(&arena) < max_bytes {
                 let Some(input) = inputs.decode(&arena, number, self.plan.table.columns.len()) else { return Ok(rows) };
+                writer.encoded_input = (input.values, inputs.get_encoded(number));
                 rows.extend(writer.run(operation, input).await?.map(encode_values));
                 number += 1;
             }
@@ -171,8 +180,6 @@ pub struct RowWriter {
     default: Py<PyAny>,
     progress: Progress,
     running: Mutex<Option<PausedOperation<Finished>>>,
-    /// The operation has run a whole slice without a request, so other threads get the GIL during the next one.
-    releases_gil: bool,
 }
 
 /// The fields of `WriterOptions` in `core/types.py`.
@@ -194,12 +201,35 @@ pub fn summarize_update(matched: u64, changed: u64, counts_found_rows: bool, war
     convert_written(describe_update(matched, changed, counts_found_rows, warnings))
 }
 
+fn run_slice(
+    running: &mut PausedOperation<Finished>,
+    mut answer: Option<Answer>,
+    slice_s: f64,
+) -> (Poll<Finished>, Option<EncodedRequest>) {
+    let started = Instant::now();
+    loop {
+        let (step, request) = (running.resume(answer), running.take_request());
+        if request.as_ref().is_none_or(|request| request.name != PAUSE) || started.elapsed().as_secs_f64() >= slice_s {
+            return (step, request);
+        }
+        answer = Some(Answer::Rows(Vec::new()));
+    }
+}
+
 impl RowWriter {
-    fn poll<'py>(&mut self, py: Python<'py>, answer: Option<Answer>) -> PyResult<Bound<'py, PyAny>> {
+    /// Continues the operation. With `slice_s`, it releases the GIL, and skips the pauses of that time.
+    fn poll<'py>(
+        &mut self,
+        py: Python<'py>,
+        answer: Option<Answer>,
+        slice_s: Option<f64>,
+    ) -> PyResult<Bound<'py, PyAny>> {
         let slot = self.running.get_mut().unwrap();
         let running = slot.as_mut().ok_or_else(|| PyRuntimeError::new_err("no operation is running"))?;
-        let resume = || without_waiting(|| running.resume(answer));
-        let (step, missed) = if self.releases_gil { py.detach(resume) } else { resume() };
+        let ((step, request), missed) = match slice_s {
+            None => without_waiting(|| (running.resume(answer), running.take_request())),
+            Some(slice_s) => py.detach(|| without_waiting(|| run_slice(running, answer, slice_s))),
+        };
         if let Poll::Ready((progress, outcome)) = step {
             (self.progress, *slot) = (progress, None);
             self.progress.spill_error.take().map_or(Ok(()), |error| Err(make_spill_error(error)))?;
@@ -213,8 +243,7 @@ impl RowWriter {
             let rows = rows.iter().map(|row| to_tuple(py, Values(row))).collect::<PyResult<Vec<_>>>()?;
             return PyList::new(py, rows)?.into_bound_py_any(py);
         }
-        let request = running.take_request().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
-        self.releases_gil = request.name == PAUSE;
+        let request = request.ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
         if request.name == FETCH_PAGES {
             return (request.name, request.table, [missed.map(MissedPages)]).into_bound_py_any(py);
         }
@@ -245,22 +274,22 @@ impl RowWriter {
         });
         let mut progress = Progress::new(Some(start_time_us));
         progress.ids.step = id_step;
-        Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default(), releases_gil: false })
+        Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default() })
     }
 
     /// Returns a writer of the same statement, which can predict rows while this one is paused.
     fn fork(&self, py: Python) -> Self {
         let (statement, progress) = (self.statement.clone(), Progress::new(self.progress.start_time_us));
-        Self {
-            statement,
-            default: self.default.clone_ref(py),
-            progress,
-            running: Mutex::default(),
-            releases_gil: false,
-        }
+        Self { statement, default: self.default.clone_ref(py), progress, running: Mutex::default() }
     }
 
-    fn start<'py>(&mut self, operation: &str, rows: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+    #[pyo3(signature = (operation, rows, slice_s=None))]
+    fn start<'py>(
+        &mut self,
+        operation: &str,
+        rows: &Bound<'py, PyAny>,
+        slice_s: Option<f64>,
+    ) -> PyResult<Bound<'py, PyAny>> {
         let py = rows.py();
         let operation = Operation::parse(operation).ok_or_else(|| PyValueError::new_err("unknown operation"))?;
         let inputs = if let Ok(encoded) = rows.cast::<Rows>() {
@@ -274,7 +303,7 @@ impl RowWriter {
             let outcome = statement.run(operation, &inputs, exchange, &mut progress).await;
             (progress, outcome)
         }));
-        self.poll(py, None)
+        self.poll(py, None, slice_s)
     }
 
     fn answer<'py>(&mut self, answer: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
@@ -285,11 +314,15 @@ impl RowWriter {
         } else {
             Answer::Rows(answer.try_iter()?.map(|row| encode_row(row?.cast()?)).collect::<PyResult<_>>()?)
         };
-        self.poll(answer.py(), Some(converted))
+        self.poll(answer.py(), Some(converted), None)
+    }
+
+    fn resume<'py>(&mut self, py: Python<'py>, slice_s: f64) -> PyResult<Bound<'py, PyAny>> {
+        self.poll(py, Some(Answer::Rows(Vec::new())), Some(slice_s))
     }
 
     fn skip_row<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        self.poll(py, Some(Answer::Skip))
+        self.poll(py, Some(Answer::Skip), None)
     }
 
     fn link(&self, links: &Links, options: routine::Options) {

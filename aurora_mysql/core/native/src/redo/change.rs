@@ -24,18 +24,31 @@ pub struct Change<'a> {
     pub transactions: Option<&'a [u8]>,
 }
 
+/// Appends a row as an array of `width` items, and returns how many values it really has.
+fn pack_row(row: &[u8], width: usize, out: &mut Vec<u8>) -> Parsed<usize> {
+    Token::Array(width).write(out)?;
+    Values(row).try_fold(0, |count, value| pack(value, out).map(|()| count + 1))
+}
+
 impl Part<'_> {
     fn write(&self, out: &mut Vec<u8>) -> Parsed<()> {
         let rows = match self {
             Self::Arrow(data) => return Token::Bytes(data).write(out),
             Self::Rows(rows) => rows,
         };
-        out.reserve(rows.count_bytes());
+        out.reserve(rows.count_bytes() + rows.count_bytes() / 8);
         Token::Array(rows.len()).write(out)?;
+        let mut width = 0;
         rows.entries().try_for_each(|entry| {
             let Some(row) = entry else { return Token::Nil.write(out) };
-            Token::Array(Values(row).count()).write(out)?;
-            Values(row).try_for_each(|value| pack(value, out))
+            // Counting the values first would decode each row twice, and most rows have the width of the previous one.
+            let start = out.len();
+            let count = pack_row(row, width, out)?;
+            if count != width {
+                out.truncate(start);
+                width = pack_row(row, count, out)?;
+            }
+            Ok(())
         })
     }
 

@@ -15,6 +15,33 @@ pub struct WrittenRows {
     pub transactions: [Vec<u8>; 2],
 }
 
+/// Appends the position and the old value of each column in which two rows differ.
+fn append_differences(before: &[u8], after: &[u8], out: &mut Vec<u8>) {
+    let (mut old, mut new) = (Values(before), Values(after));
+    let mut equal_bytes = count_equal_bytes(before, after);
+    let mut position = 0;
+    while equal_bytes < old.0.len()
+        && let Some(value) = old.next_encoded()
+    {
+        if value.len() <= equal_bytes {
+            equal_bytes -= value.len();
+            new.0 = &new.0[value.len()..];
+        } else if new.next_encoded().is_some() {
+            Value::Int(position).write(out);
+            out.extend_from_slice(value);
+            equal_bytes = count_equal_bytes(old.0, new.0);
+        }
+        position += 1;
+    }
+}
+
+/// Returns the length of the common prefix.
+fn count_equal_bytes(one: &[u8], other: &[u8]) -> usize {
+    let words = one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0);
+    let start = 8 * words.take_while(|(one, other)| one == other).count();
+    start + one[start..].iter().zip(&other[start..]).take_while(|(one, other)| one == other).count()
+}
+
 impl WrittenRows {
     pub fn len(&self) -> usize {
         self.upserts.len() + self.deleted.len()
@@ -27,11 +54,7 @@ impl WrittenRows {
             (Some(before), None) => self.deleted.push(Some(before)),
             (None, Some(_)) => self.old_values.push(None),
             (Some(before), Some(after)) => {
-                for (position, (old, new)) in (0..).zip(Values(before).zip(Values(after))) {
-                    if !old.is_identical(&new) {
-                        [Value::Int(position), old].iter().for_each(|value| value.write(&mut self.old_values.data));
-                    }
-                }
+                append_differences(before, after, &mut self.old_values.data);
                 self.old_values.end_row();
                 self.has_updates = true;
             }

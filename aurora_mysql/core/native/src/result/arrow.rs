@@ -89,7 +89,11 @@ fn read_decimal<'a>(array: &'a Array, at: usize, digits: &'a mut Vec<u8>) -> Val
     }
     digits.clear();
     digits.extend((units < 0).then_some(b'-'));
-    append_padded(digits, units.unsigned_abs(), array.scale + 1);
+    match u64::try_from(units.unsigned_abs()) {
+        // Printing 128 bits is several times slower.
+        Ok(magnitude) => append_padded(digits, magnitude, array.scale + 1),
+        Err(_) => append_padded(digits, units.unsigned_abs(), array.scale + 1),
+    }
     digits.insert(digits.len() - array.scale, b'.');
     Value::Decimal(digits)
 }

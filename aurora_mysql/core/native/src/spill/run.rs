@@ -68,6 +68,7 @@ pub struct Run {
     /// The last key of each block, and where the block is.
     blocks: Vec<(Box<[u8]>, Range<u64>)>,
     first_key: Vec<u8>,
+    first_number: usize,
     filter: Option<BloomFilter>,
     cached: Mutex<Option<Arc<Block>>>,
     pub count: usize,
@@ -82,6 +83,15 @@ impl Run {
     /// Returns whether the run may have keys from `low` up to and including `high`.
     pub fn overlaps(&self, low: &[u8], high: &[u8]) -> bool {
         self.blocks.last().is_some_and(|(last, _)| **last >= *low) && *self.first_key <= *high
+    }
+
+    /// Returns the rank of the first record, without I/O.
+    pub fn get_first_rank(&self) -> (&[u8], usize) {
+        (&self.first_key, self.first_number)
+    }
+
+    pub fn measure_bytes(&self) -> u64 {
+        self.blocks.iter().map(|(_, extent)| extent.end - extent.start).sum()
     }
 
     pub fn precedes(&self, other: &Self) -> bool {
@@ -147,7 +157,7 @@ impl RunBuilder {
     pub fn new(file: Arc<SpillFile>, filtered_records: usize) -> Self {
         let filter = (filtered_records > 0).then(|| BloomFilter::new(filtered_records));
         let (blocks, first_key, cached) = Default::default();
-        let run = Run { file, blocks, first_key, filter, cached, count: 0, min_number: usize::MAX };
+        let run = Run { file, blocks, first_key, first_number: 0, filter, cached, count: 0, min_number: usize::MAX };
         Self { run, block: Vec::new(), last_start: 0 }
     }
 
@@ -156,6 +166,7 @@ impl RunBuilder {
         let run = &mut self.run;
         if run.count == 0 {
             run.first_key = fields.key.to_vec();
+            run.first_number = fields.number;
         }
         if let Some(filter) = &run.filter {
             filter.insert(KeyHash::new(&fields.key[..fields.prefix_bytes]));

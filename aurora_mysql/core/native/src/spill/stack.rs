@@ -10,6 +10,7 @@ use super::run::{Run, RunBuilder};
 const MERGED_RUNS: usize = if cfg!(test) { 2 } else { 8 };
 /// Runs of this size are not merged if their keys ascend, because a search then skips all but one anyway.
 const MIN_KEPT_RECORDS: usize = 20_000;
+const MIN_KEPT_BYTES: u64 = 4 << 20;
 
 #[derive(Default)]
 pub struct RunStack {
@@ -55,9 +56,10 @@ impl RunStack {
     }
 
     fn start_merge(&self) -> Result<Option<(usize, Merge, RunBuilder)>> {
+        let is_large = |run: &Run| run.count >= MIN_KEPT_RECORDS || run.measure_bytes() >= MIN_KEPT_BYTES;
         let should_merge = |runs: &[(Arc<Run>, usize)]| {
             runs.iter().all(|(_, merges)| *merges == runs[0].1)
-                && !runs.is_sorted_by(|(one, _), (next, _)| one.count >= MIN_KEPT_RECORDS && one.precedes(next))
+                && !runs.is_sorted_by(|(one, _), (next, _)| one.precedes(next) && is_large(one))
         };
         let Some(first) = self.runs.windows(MERGED_RUNS).position(should_merge) else { return Ok(None) };
         let runs = || self.iter().skip(first).take(MERGED_RUNS);

@@ -10,6 +10,7 @@ pub mod counters;
 mod dirty_reads;
 pub mod history;
 pub mod key_changes;
+mod key_map;
 #[cfg(test)]
 mod model_test;
 pub mod programs;

@@ -1,9 +1,11 @@
 //! The state that all transactions share. One latch guards it, and is never held while rows are read.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
+
+use foldhash::HashMap;
 
 use super::Handle;
 use super::counters::Counters;

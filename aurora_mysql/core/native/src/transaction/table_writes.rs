@@ -3,10 +3,10 @@
 //! A row in memory is newer than its versions on disk. The errors are those of the spill file.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Result;
-use std::ops::Bound::{Excluded, Included};
 
+use super::key_map::{Entries, KeyMap};
 use super::spilled_rows::{SpilledRows, decode_change};
 use super::undo_log::Undo;
 use super::write_set::RowChange;
@@ -14,6 +14,7 @@ use crate::spill::merge::Merge;
 use crate::spill::run::Record;
 use crate::store::record::Bytes;
 use crate::values::inline_key::InlineKey;
+use crate::values::key;
 
 /// The memory of a changed row apart from its images and its key, and that of an index entry.
 const ROW_OVERHEAD_BYTES: usize = 256;
@@ -110,7 +111,7 @@ impl Found<'_> {
 pub struct Cursor<'a> {
     writes: &'a TableWrites,
     search: Search<'a>,
-    entries: btree_map::Range<'a, InlineKey, Slot>,
+    entries: Entries<'a>,
     records: Merge,
     in_memory: Option<Found<'a>>,
     on_disk: Option<Found<'a>>,
@@ -120,8 +121,7 @@ impl<'a> Cursor<'a> {
     pub fn next(&mut self) -> Result<Option<Found<'a>>> {
         let (writes, backwards) = (self.writes, self.search.backwards);
         if self.in_memory.is_none() {
-            let next = if backwards { self.entries.next_back() } else { self.entries.next() };
-            self.in_memory = next.map(|(entry, &slot)| {
+            self.in_memory = self.entries.next().map(|(entry, slot)| {
                 let Written { key, change, .. } = &writes.changes[slot as usize];
                 Found { keys: Keys::Memory(entry, key), change: Cow::Borrowed(change) }
             });
@@ -129,7 +129,7 @@ impl<'a> Cursor<'a> {
         while let (None, Some(spilled)) = (&self.on_disk, &writes.spilled)
             && let Some((entry, row)) = spilled.continue_search(&self.search, &mut self.records)?
         {
-            if writes.rewritten_rows == 0 || !writes.by_key.contains_key(row.get().key) {
+            if writes.rewritten_rows == 0 || writes.by_key.get(&InlineKey::concat(&[row.get().key])).is_none() {
                 self.on_disk = Some(Found { change: Cow::Owned(decode_change(&row)), keys: Keys::Disk(entry, row) });
             }
         }
@@ -139,11 +139,28 @@ impl<'a> Cursor<'a> {
     }
 }
 
+/// Tracks whether the changes that were encoded for the redo before the commit are still the final ones.
+#[derive(Default)]
+pub struct EarlyRead {
+    /// The changes of all smaller keys have been read.
+    pub end: Vec<u8>,
+    /// One of those keys has been written since, or a write has been undone.
+    pub is_outdated: bool,
+    /// The approximate size of the images that have not been read.
+    pub unread_bytes: usize,
+}
+
+impl EarlyRead {
+    pub(super) fn invalidate(&mut self) {
+        self.is_outdated = !self.end.is_empty();
+    }
+}
+
 #[derive(Default)]
 pub struct TableWrites {
     changes: Vec<Written>,
     /// The keys are the row store's encoding of the normalized primary key.
-    by_key: BTreeMap<InlineKey, Slot>,
+    by_key: KeyMap,
     indexes: BTreeMap<Vec<u8>, OwnIndex>,
     pub(super) spilled: Option<Box<SpilledRows>>,
     /// The number of `changes` that have a version on disk.
@@ -153,6 +170,7 @@ pub struct TableWrites {
     pub version: u64,
     /// The positions of the key's columns, once the row writer has deleted a row.
     pub key_positions: Vec<usize>,
+    pub early_read: EarlyRead,
 }
 
 impl TableWrites {
@@ -177,10 +195,8 @@ impl TableWrites {
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Cow<'_, RowChange>>> {
-        // Rows are often written in key order.
-        let may_have = self.by_key.last_key_value().is_some_and(|(last, _)| **last >= *key);
-        match may_have.then(|| self.by_key.get(key)).flatten() {
-            Some(&slot) => Ok(Some(Cow::Borrowed(&self.changes[slot as usize].change))),
+        match self.by_key.get(&InlineKey::concat(&[key])) {
+            Some(slot) => Ok(Some(Cow::Borrowed(&self.changes[slot as usize].change))),
             None => Ok(find_on_disk(self.spilled.as_deref(), key)?.map(Cow::Owned)),
         }
     }
@@ -192,14 +208,44 @@ impl TableWrites {
 
     /// Returns the changes in memory whose keys follow `after`, in key order.
     pub(super) fn list_after<'a>(&'a self, after: &[u8]) -> impl Iterator<Item = (Slot, &'a Written)> + use<'a> {
-        let slots = self.by_key.range::<[u8], _>((Excluded(after), std::ops::Bound::Unbounded));
-        slots.map(|(_, &slot)| (slot, &self.changes[slot as usize]))
+        let slots = self.by_key.search(&[after, &[0]].concat(), &[key::END], false);
+        slots.map(|(_, slot)| (slot, &self.changes[slot as usize]))
+    }
+
+    /// Returns the greatest key in memory.
+    pub fn get_greatest_key(&self) -> Option<&[u8]> {
+        self.by_key.get_greatest().map(|key| &**key)
+    }
+
+    /// Copies up to `limit` changes from `low` to before `high`, and subtracts what `measure` returns for each from
+    /// `size_bytes`, until that is 0. Also returns the key of the next change, if the range has one.
+    pub fn copy_range(
+        &self,
+        (low, high): (&[u8], &[u8]),
+        limit: usize,
+        size_bytes: &mut usize,
+        measure: impl Fn(&RowChange) -> usize,
+    ) -> Result<(Vec<RowChange>, Option<Vec<u8>>)> {
+        let mut rows = self.search(Search { low, high, ..Search::default() })?;
+        let mut changes = Vec::with_capacity(limit.min(self.count_rows()));
+        while let Some(found) = rows.next()? {
+            if changes.len() == limit || *size_bytes == 0 {
+                return Ok((changes, Some(found.key().to_vec())));
+            }
+            *size_bytes = size_bytes.saturating_sub(measure(&found.change));
+            changes.push(found.change.into_owned());
+        }
+        Ok((changes, None))
     }
 
     pub fn search<'a>(&'a self, search: Search<'a>) -> Result<Cursor<'a>> {
-        let Search { index, low, high, .. } = search;
-        let all = index.map_or(Some(&self.by_key), |name| self.indexes.get(name).map(|index| &index.entries));
-        let entries = all.filter(|_| low < high).map(|all| all.range::<[u8], _>((Included(low), Excluded(high))));
+        let Search { index, low, high, backwards, .. } = search;
+        let entries = match index {
+            None => Some(self.by_key.search(low, high, backwards)),
+            Some(name) => {
+                self.indexes.get(name).map(|index| Entries::search_tree(&index.entries, low, high, backwards))
+            }
+        };
         let records = self.spilled.as_ref().map(|spilled| spilled.start_search(&search)).transpose()?;
         let (entries, records) = (entries.unwrap_or_default(), records.unwrap_or_default());
         Ok(Cursor { writes: self, search, entries, records, in_memory: None, on_disk: None })
@@ -249,21 +295,21 @@ impl TableWrites {
 
     /// Records a change. Returns the entry that undoes it, and whether the transaction had deleted the row.
     pub(super) fn write(&mut self, key: &[u8], mut change: RowChange, written_at: usize) -> Result<(Undo, bool)> {
-        let vacant = match self.by_key.entry(InlineKey::concat(&[key])) {
-            btree_map::Entry::Vacant(vacant) => vacant,
-            btree_map::Entry::Occupied(occupied) => {
-                let slot = *occupied.get();
-                let was_deleted = self.changes[slot as usize].change.is_deleted;
-                return Ok((self.replace(slot, change.row, change.is_deleted, written_at), was_deleted));
-            }
-        };
+        let early = &mut self.early_read;
+        early.is_outdated |= !early.end.is_empty() && *key < *early.end;
+        early.unread_bytes += change.measure_images();
+        let inline_key = InlineKey::concat(&[key]);
+        if let Some(slot) = self.by_key.get(&inline_key) {
+            let was_deleted = self.changes[slot as usize].change.is_deleted;
+            return Ok((self.replace(slot, change.row, change.is_deleted, written_at), was_deleted));
+        }
         let mut is_deleted_on_disk = None;
         if let Some(earlier) = find_on_disk(self.spilled.as_deref(), key)? {
             (change.before, is_deleted_on_disk) = (earlier.before, Some(earlier.is_deleted));
             self.rewritten_rows += 1;
         }
-        let written = Written { key: vacant.key().clone(), change, written_at, is_deleted_on_disk };
-        vacant.insert(self.changes.len() as Slot);
+        self.by_key.push(inline_key.clone(), self.changes.len() as Slot);
+        let written = Written { key: inline_key, change, written_at, is_deleted_on_disk };
         self.size_bytes += written.measure_bytes();
         self.changes.push(written);
         Ok((Undo::FirstWrite, is_deleted_on_disk == Some(true)))
@@ -274,7 +320,7 @@ impl TableWrites {
         let written = self.changes.pop()?;
         self.size_bytes -= written.measure_bytes();
         self.rewritten_rows -= usize::from(written.is_deleted_on_disk.is_some());
-        self.by_key.remove(&written.key);
+        self.by_key.pop(&written.key);
         let slot = self.changes.len() as Slot;
         for index in self.indexes.values_mut() {
             index.invalidate(slot);
@@ -298,7 +344,8 @@ impl TableWrites {
 
     /// Removes all rows, and returns them for the caller to free.
     pub(super) fn take(&mut self) -> Self {
-        std::mem::replace(self, Self { version: self.version + 1, ..Self::default() })
+        let early_read = std::mem::take(&mut self.early_read);
+        std::mem::replace(self, Self { version: self.version + 1, early_read, ..Self::default() })
     }
 }
 

@@ -143,6 +143,7 @@ impl WriteSet {
     /// Removes all rows, in a time that doesn't depend on their number.
     pub fn clear(&mut self) {
         let is_large = self.is_spilled() || self.undo_log.len().max(self.history.list_in_memory().len()) > SLICE;
+        self.tables.values_mut().for_each(|writes| writes.early_read.invalidate());
         let rows: Vec<_> = self.tables.values_mut().map(TableWrites::take).collect();
         let freed = (
             rows,
@@ -174,6 +175,7 @@ impl WriteSet {
             let Some(table) = self.undo_log.last_from(mark).map(|entry| entry.table) else { break };
             let writes = self.tables.get_mut(&table).expect("a written table has an entry");
             writes.version += 1;
+            writes.early_read.invalidate();
             match self.undo_log.pop().expect("the entry was just seen").undo {
                 Undo::FirstWrite => writes.pop().into_iter().for_each(|row| on_removed(table, row)),
                 Undo::Replaced { slot, row, is_deleted, written_at } => {
@@ -192,6 +194,7 @@ impl WriteSet {
         for writes in self.tables.values_mut() {
             let Some(spilled) = &mut writes.spilled else { continue };
             writes.version += 1;
+            writes.early_read.invalidate();
             spilled.undo(mark..self.spilled_end);
             if spilled.count().keys == 0 {
                 drop_in_background(writes.spilled.take());

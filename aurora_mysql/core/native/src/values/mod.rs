@@ -28,6 +28,9 @@ pub const EPOCH_JULIAN_DAY: i64 = 2_440_588;
 /// `date(1970, 1, 1).toordinal()`
 pub const EPOCH_ORDINAL: i64 = 719_163;
 
+/// The values with this tag or a greater one have their length, and then their bytes.
+const FIRST_STRING_TAG: u8 = 6;
+
 /// With a tag of one byte, the compiler would move the rest in overlapping, unaligned pieces, which stall the CPU.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[repr(u64)]
@@ -93,6 +96,10 @@ impl Value<'_> {
     pub fn is_identical(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Float(one), Self::Float(other)) => one.to_bits() == other.to_bits(),
+            // An update compares each column that it leaves alone with itself.
+            (Self::Text(one), Self::Text(other))
+            | (Self::Bytes(one), Self::Bytes(other))
+            | (Self::Decimal(one), Self::Decimal(other)) => std::ptr::eq(*one, *other) || one == other,
             _ => self == other,
         }
     }
@@ -165,6 +172,18 @@ impl<'a> Values<'a> {
             values.push(value);
         }
         values.into_bump_slice_mut()
+    }
+
+    /// Returns the encoding of the next value. Two values are identical exactly if their encodings are equal.
+    #[inline(always)]
+    pub fn next_encoded(&mut self) -> Option<&'a [u8]> {
+        let (&tag, rest) = self.0.split_first()?;
+        let start = std::mem::replace(&mut self.0, rest);
+        let zigzag = self.take_zigzag();
+        if tag >= FIRST_STRING_TAG {
+            self.take(zigzag as usize >> 1);
+        }
+        Some(&start[..start.len() - self.0.len()])
     }
 
     #[inline(always)]
@@ -256,5 +275,7 @@ mod tests {
         let mut row = Vec::new();
         values.iter().for_each(|value| value.write(&mut row));
         assert_eq!(Values(&row).collect::<Vec<_>>(), values);
+        let mut rest = Values(&row);
+        values.iter().for_each(|&value| assert_eq!(rest.next_encoded().unwrap(), encode_values(&[value])));
     }
 }

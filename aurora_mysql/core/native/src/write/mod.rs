@@ -31,6 +31,7 @@ use crate::base::ids::TableId;
 use crate::context::Declined;
 use crate::exec::MAX_WORK;
 use crate::exec::machine::State;
+use crate::store::record::Bytes;
 use crate::transaction::context::Context;
 use crate::transaction::programs::{Event, Site, Timing};
 use crate::transaction::undo_log::WriteMark;
@@ -101,6 +102,10 @@ pub struct Writer<'a> {
     initial: Option<Row<'a>>,
     /// The writer changes a child row for a cascade.
     is_cascading: bool,
+    /// An input row with its encoding, which serves as the before-image if it is the row that a write replaces.
+    pub encoded_input: (Row<'a>, &'a [u8]),
+    /// Holds a row while it is encoded.
+    buffer: Vec<u8>,
 }
 
 impl<'a> Writer<'a> {
@@ -125,6 +130,8 @@ impl<'a> Writer<'a> {
             progress,
             initial: None,
             is_cascading: false,
+            encoded_input: (&[], &[]),
+            buffer: Vec::new(),
         }
     }
 
@@ -223,6 +230,16 @@ impl<'a> Writer<'a> {
         outcome
     }
 
+    fn encode(&mut self, row: Row<'a>) -> Bytes {
+        if std::ptr::eq(row, self.encoded_input.0) {
+            return self.encoded_input.1.into();
+        }
+        self.buffer.clear();
+        self.buffer.reserve(row.iter().map(|value| 10 + value.count_bytes()).sum());
+        row.iter().for_each(|value| value.write(&mut self.buffer));
+        self.buffer[..].into()
+    }
+
     fn decode_copy(&self, row: &[u8]) -> Row<'a> {
         self.state.decode(self.arena.alloc_slice_copy(row))
     }
@@ -242,5 +259,5 @@ fn to_value(number: impl TryInto<i128>) -> Value<'static> {
 }
 
 fn is_same(one: &[Value], other: &[Value]) -> bool {
-    one.iter().zip(other).all(|(one, other)| one.is_identical(other))
+    std::ptr::eq(one, other) || one.iter().zip(other).all(|(one, other)| one.is_identical(other))
 }

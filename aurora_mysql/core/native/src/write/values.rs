@@ -97,7 +97,11 @@ impl<'a> Writer<'a> {
     ) -> Outcome {
         let (table, plan) = (self.table, self.plan);
         let defers_nulls = plan.rules.checks_nulls_last || self.has_trigger(Timing::Before, event);
-        for &Assignment { position, ref source, call } in assignments.iter().map(|one| input.choose(one)) {
+        let mut rest = assignments;
+        loop {
+            rest = &rest[self.assign_plain(rest, (input, literals), row)?..];
+            let Some(next) = rest.split_off_first() else { return Ok(()) };
+            let &Assignment { position, ref source, call } = input.choose(next);
             let (value, is_json) = match source {
                 &Source::Input(at) if input.get_mark(at) != Mark::Default => {
                     (input.get_plain(at), plan.rules.has_documents)
@@ -126,7 +130,32 @@ impl<'a> Writer<'a> {
                 row[position] = self.replace_null(position).await?;
             }
         }
-        Ok(())
+    }
+
+    /// Carries out the leading assignments that only convert a given value, and returns their number.
+    ///
+    /// Most are of this kind, and one `contain` outside an asynchronous function serves all of them.
+    fn assign_plain(
+        &self,
+        assignments: &[Assignment],
+        (input, literals): (Input<'a>, Input<'a>),
+        row: &mut [Value<'a>],
+    ) -> Attempt<usize> {
+        let mut try_assign = |&Assignment { position, ref source, .. }: &Assignment| {
+            let (value, is_json) = match *source {
+                Source::Input(at) => (input.get_plain(at)?, self.plan.rules.has_documents),
+                Source::Literal(at) => (literals.get_plain(at)?, false),
+                _ => return None,
+            };
+            let column = &self.table.columns[position];
+            inject("a conversion", &[value]);
+            row[position] = match value {
+                Value::Null => column.is_nullable.then_some(value)?,
+                _ => column.storage.convert(value, is_json, &self.table.keys.zone, self.arena)?,
+            };
+            Some(())
+        };
+        contain(|| assignments.iter().map_while(&mut try_assign).count())
     }
 
     /// Returns the stored form of an assignment that `convert` has declined. Without a `value`, Python computes it too.

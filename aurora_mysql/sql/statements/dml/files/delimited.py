@@ -51,7 +51,7 @@ class LineReader:
         self._skip, self._limit_chars = min(skip_lines, sys.maxsize), limit_chars
         self.incomplete_line = b""
 
-    def read(self, block: bytes | bytearray, *, is_last: bool) -> TextRows:
+    def read(self, block: bytes | memoryview, *, is_last: bool) -> TextRows:
         """Return the lines that `block` completes. Raises 1153 for a line over the limit."""
         if self._decoder is not None:
             block = self._decoder.decode(block, is_last).encode(errors=self.errors)

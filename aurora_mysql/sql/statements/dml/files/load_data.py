@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from functools import partial
 
 import duckdb
 from sqlglot import exp
@@ -14,6 +13,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.core._native import Rows, TextRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
@@ -43,11 +43,14 @@ from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, get_implicit_value
+from aurora_mysql.util.threads import read_ahead
 
 #: Read size for a file on the server.
 _CHUNK_BYTES = 1 << 20
-#: This much input is split into lines at a time.
+#: This much input is collected before its lines are inserted.
 _BLOCK_BYTES = 4 << 20
+#: A thread splits this much of a block into lines, while the previous piece is inserted.
+_PIECE_BYTES = 512 << 10
 #: A longer block is split into lines in a thread.
 _MAX_INLINE_BYTES = 128 << 10
 #: Maximum line length, in characters.
@@ -309,22 +312,40 @@ class _Loader:
     async def _load_block(self, *, is_last: bool) -> None:
         """Insert the complete lines in batches."""
         block, self.block = self.block, bytearray()
-        read = partial(self.reader.read, block, is_last=is_last)
-        is_short = len(block) + len(self.reader.incomplete_line) <= _MAX_INLINE_BYTES
-        lines = read() if is_short else await asyncio.to_thread(read)
-        # The first slice completes the pending batch.
-        for start in range(-len(self.pending), len(lines), BATCH_ROWS):
-            stop = start + BATCH_ROWS
-            if self.encodes_lines and start >= 0 and (rows := lines.encode(start, stop, self.field_rules)):
-                self.lines_read += len(rows)
-                await self.inserter.insert_rows(rows)
-                continue
-            self.pending += lines.list_lines(max(start, 0), stop, self.reader.errors)
-            if len(self.pending) == BATCH_ROWS:
-                await self._insert_pending()
+        pieces = self._split_block(memoryview(block), is_last=is_last)
+        if len(block) + len(self.reader.incomplete_line) <= _MAX_INLINE_BYTES:
+            for lines, encoded in pieces:
+                await self._insert_lines(lines, encoded)
+        else:
+            async for lines, encoded in read_ahead(pieces):
+                await self._insert_lines(lines, encoded)
         self.pending_bytes = self.pending_bytes + len(block) if self.pending else 0
         if self.pending_bytes >= _BLOCK_BYTES:
             await self._insert_pending()
+
+    def _split_block(self, block: memoryview, *, is_last: bool) -> Iterator[tuple[TextRows, Rows | None]]:
+        """Yield the lines of each piece, and their encoding if all are regular. Any thread may run this."""
+        while True:
+            size = max(_PIECE_BYTES, len(self.reader.incomplete_line))
+            piece, block = block[:size], block[size:]
+            lines = self.reader.read(piece, is_last=is_last and not block)
+            yield lines, lines.encode(0, len(lines), self.field_rules) if self.encodes_lines else None
+            if not block:
+                return
+
+    async def _insert_lines(self, lines: TextRows, encoded: Rows | None) -> None:
+        # The first slice completes the pending batch.
+        for start in range(-len(self.pending), len(lines), BATCH_ROWS):
+            stop = start + BATCH_ROWS
+            if self.encodes_lines and start >= 0:
+                rows = lines.encode(start, stop, self.field_rules) if encoded is None else encoded[start:stop]
+                if rows:
+                    self.lines_read += len(rows)
+                    await self.inserter.insert_rows(rows)
+                    continue
+            self.pending += lines.list_lines(max(start, 0), stop, self.reader.errors)
+            if len(self.pending) == BATCH_ROWS:
+                await self._insert_pending()
 
     async def _insert_pending(self) -> None:
         batch, self.pending, self.pending_bytes = self.pending, [], 0
