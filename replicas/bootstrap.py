@@ -110,6 +110,7 @@ async def open_engine(
                 failed_before=failed_before,
                 redo=redo,
             )
+            _divide_disk_cache(engine)
             if source.checkpoint is not None and source.checkpoint.redo:
                 await _ingest(engine, archived_commits(checkpoints.read_redo(source.checkpoint), directory))
             if (source.is_fallback or not source.is_own) and engine.visible_lsn < first_lsn - 1:
@@ -135,6 +136,13 @@ async def open_engine(
     if is_reusable(directory / FILE_NAME):
         log.error("this instance's file is kept, because it may be the last copy of its data")
     raise StorageError(f"the log begins at LSN {first_lsn} and no checkpoint reaches it")
+
+
+def _divide_disk_cache(engine: Engine) -> None:
+    """Give the DuckDB file the part of the disk cache that the row store's file doesn't take."""
+    blocks, rows, options = engine.column_store.file, engine.row_store.file, engine.options
+    rows.on_resize = lambda size_bytes: blocks.set_limit(options.size_block_cache(size_bytes))
+    rows.on_resize(rows.size_bytes)
 
 
 def _extend_failed(failed: range, last_lsn: int) -> range:
@@ -194,7 +202,9 @@ def _verify_replacement(directory: Path, source: _Source, check: RebuildCheck | 
 def _open_file(directory: Path, source: _Source, store: CheckpointStore, options: EngineOptions) -> BlockFile:
     if source.is_own:
         (directory / IN_PROGRESS_MARKER).unlink(missing_ok=True)
-    file = CheckedFile(directory / FILE_NAME, options.root_key, ChunkFetcher(store), options.block_cache_bytes)
+    row_file = directory / ROW_STORE_NAME
+    limit_bytes = options.size_block_cache(row_file.stat().st_size if path_checks.exists(row_file) else 0)
+    file = CheckedFile(directory / FILE_NAME, options.root_key, ChunkFetcher(store), limit_bytes)
     try:
         if (checkpoint := source.checkpoint) is not None:
             store.check_key(checkpoint)

@@ -27,7 +27,7 @@ async def continue_checkpoint(engine: Engine, store: CheckpointStore, lsn: int) 
         "window-s": store.retention.window_s,
         "lsn": lsn,
         "memory-bytes": engine.options.memory_limit_bytes,
-        "cache-bytes": engine.options.block_cache_bytes,
+        "cache-bytes": engine.column_store.file.limit_bytes,
     }
     arguments = [f"--{name}={value}" for name, value in options.items()]
     process = await asyncio.create_subprocess_exec(

@@ -11,6 +11,10 @@ from aurora_mysql.util.system_memory import memory_bytes
 #: By default, uncommitted rows may take this part of the memory. The others go to disk.
 _DEFAULT_UNCOMMITTED_BYTES = memory_bytes() // 64
 _ALL_FORMATS = FixedFormats(READABLE_FORMATS)
+#: The DuckDB file keeps at least 1/N of the disk cache, and this many bytes.
+_BLOCK_CACHE_DIVISOR, _MIN_BLOCK_CACHE_BYTES = 16, 32 << 20
+#: Blocks are evicted in the background, so 1/N of the disk cache stays free for the row store's next writes.
+_GROWTH_DIVISOR = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,13 +86,17 @@ class EngineOptions:
 
     @property
     def row_file_bytes(self) -> int:
-        """The size limit of the row store's file: half of the disk cache, unless memory can hold more than that."""
+        """The size limit of the row store's file. It comes first in the disk cache, since DuckDB can fetch blocks."""
         if not self.disk_cache_bytes:
             return self.cache_file_bytes
-        share_bytes = min(self.cache_file_bytes, self.disk_cache_bytes // 2)
-        return share_bytes if share_bytes >= self.row_store_bytes // 2 else 0
+        return min(self.cache_file_bytes, self.disk_cache_bytes - self._min_block_cache_bytes)
 
     @property
-    def block_cache_bytes(self) -> int:
-        """The size limit of the DuckDB file's blocks on the disk, or 0 if there is none."""
-        return self.disk_cache_bytes and self.disk_cache_bytes - self.row_file_bytes
+    def _min_block_cache_bytes(self) -> int:
+        least_bytes = min(_MIN_BLOCK_CACHE_BYTES, self.disk_cache_bytes // 2)
+        return max(self.disk_cache_bytes // _BLOCK_CACHE_DIVISOR, least_bytes)
+
+    def size_block_cache(self, row_file_bytes: int) -> int:
+        """Return the disk space for the DuckDB file's blocks beside a row store of this size, or 0 for no limit."""
+        growth_bytes = min(row_file_bytes, self.disk_cache_bytes // _GROWTH_DIVISOR)
+        return max(self.disk_cache_bytes - row_file_bytes - growth_bytes, self._min_block_cache_bytes)

@@ -14,7 +14,7 @@ from tests.support.seaweedfs import WEED, run_seaweedfs
 pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
 
 LIMIT_BYTES, ROWS = 64 << 20, 36_000
-# The row store's file takes half of the limit. Text keys are stored uncompressed, which makes the file large quickly.
+# The table doesn't fit in the row store. Text keys are stored uncompressed, which makes the file large quickly.
 CACHE = f'[engine]\ndisk_cache_bytes = {LIMIT_BYTES}\nrow_store_bytes = "8MiB"\n'
 CONFIG = f"{CACHE}[volume]\ncheckpoint_interval_s = 4.0\n"
 KEY = "CONCAT(MD5({}), REPEAT('k', 700))"
@@ -23,7 +23,7 @@ STATE = "SELECT COUNT(*), SUM(n), MAX(LEFT(id, 32)) FROM d.t"
 
 def count_disk_bytes(cluster):
     files = (cluster.data_dir / "instances" / name for name in ("instance-1", "instance-2"))
-    return max(sum(path.stat().st_blocks * 512 for path in directory.glob("materialisation*")) for directory in files)
+    return max(sum(path.stat().st_blocks * 512 for path in directory.iterdir()) for directory in files)
 
 
 def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_copied(tmp_path):
@@ -48,7 +48,15 @@ def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_co
         cluster.wait_caught_up()
         assert cluster.query(STATE) == cluster.query(STATE, "reader") == [(ROWS, 20, largest)]
         file_bytes = (cluster.data_dir / "instances" / cluster.writer() / "materialisation.duckdb").stat().st_size
-        assert file_bytes > LIMIT_BYTES and count_disk_bytes(cluster) <= LIMIT_BYTES // 2 + (1 << 20)
+        assert file_bytes > LIMIT_BYTES and count_disk_bytes(cluster) <= LIMIT_BYTES + (1 << 20)
+
+        def is_reported():
+            assert cluster.query(f"SELECT n FROM d.t WHERE id = {KEY.format(2)}") == [(0,)]  # this asks for a load
+            return any(one["unfit_tables"] for one in cluster.status()["instances"])
+
+        wait_for(is_reported, 60, "the table to be reported")
+        status = cluster.cli("status").stdout
+        assert "d.t doesn't fit in the row store of instance-" in status and "increase disk_cache_bytes" in status
 
         done = cluster.cli("clone", str(clone.data_dir))
         assert "needs access to it until then" in done.stdout, done.stderr

@@ -109,6 +109,7 @@ def format_status(document: StatusDocument) -> str:
         text = f"after {pause['delay_s']:g} s{reasons}" if pause["state"] == "active" else pause["state"]
         lines.append(_format_field("auto-pause", text))
     lines += ["", *_format_instances(document["instances"], endpoints["instances"])]
+    lines += _format_unfit_tables(document["instances"])
     if "machines" in document:
         lines += ["", *format_machines(document["machines"])]
     if (volume := document["volume"]) is not None:
@@ -140,6 +141,17 @@ def _format_instances(instances: Sequence[InstanceStatus], addresses: Mapping[st
             for item in instances
         ]
     )
+
+
+def _format_unfit_tables(instances: Sequence[InstanceStatus]) -> list[str]:
+    places: dict[tuple[str, str], list[str]] = {}
+    for item in instances:
+        for unfit in item.get("unfit_tables", ()):
+            places.setdefault((unfit["table"], unfit["limit"]), []).append(item["id"])
+    return [
+        f"{table} doesn't fit in the row store of {', '.join(names)}, so its lookups are slow: increase {limit}"
+        for (table, limit), names in places.items()
+    ]
 
 
 def _format_copies(copies: Sequence[CopyDocument]) -> list[str]:

@@ -83,5 +83,6 @@ class InstanceReporter:
             "is_warm": warming.is_warm and not engine.column_store.file.should_hydrate,
             "row_store": warming.activity.value,
             "has_tables": warming.has_tables,
+            "unfit_tables": [{"table": name, "limit": limit} for name, limit in engine.row_store.unfit.report],
             "is_overdue": warm_up.is_overdue,
         }

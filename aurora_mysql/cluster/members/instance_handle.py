@@ -255,6 +255,7 @@ class InstanceHandle:
             "is_warm": self.is_warm and self.is_serving,
             "row_store": activity,
             "has_tables": self.has_tables,
+            "unfit_tables": self.heartbeat.get("unfit_tables", []),
             "memory": self.heartbeat.get("memory"),
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
             "modes": self.heartbeat.get("modes", []) if self.is_writer else [],

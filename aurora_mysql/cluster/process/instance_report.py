@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypedDict
 
-from aurora_mysql.cluster.process.status_document import EngineStatus, InstanceResources, Role
+from aurora_mysql.cluster.process.status_document import EngineStatus, InstanceResources, Role, UnfitTable
 
 if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.replication.replica.service import ReplicationErrorDocument
@@ -23,6 +23,7 @@ class CacheReport(TypedDict, total=False):
     is_warm: bool
     row_store: str
     has_tables: bool
+    unfit_tables: Sequence[UnfitTable]
     is_overdue: bool
 
 

@@ -45,6 +45,13 @@ class EngineStatus(TypedDict):
     lower_case_table_names: int
 
 
+class UnfitTable(TypedDict):
+    """A table doesn't fit in an instance's row store. `limit` is the setting to raise, or "the free disk space"."""
+
+    table: str
+    limit: str
+
+
 class InstanceSummary(TypedDict):
     """This is what is known of an instance even without a supervisor."""
 
@@ -63,6 +70,7 @@ class InstanceStatus(InstanceSummary, total=False):
     is_warm: bool
     row_store: str | None
     has_tables: bool
+    unfit_tables: Sequence[UnfitTable]
     memory: dict[str, int] | None
     replication_error: ReplicationErrorDocument | None
     modes: Sequence[str]

@@ -40,6 +40,7 @@ from aurora_mysql.cluster.supervisor.key_monitor import KeyMonitor
 from aurora_mysql.cluster.supervisor.load_histories import keep_pruning
 from aurora_mysql.cluster.supervisor.manager_monitor import ManagerMonitor
 from aurora_mysql.cluster.supervisor.orphans import reap_orphans
+from aurora_mysql.cluster.supervisor.removed_files import delete_removed_files
 from aurora_mysql.cluster.supervisor.roles import RoleCoordinator
 from aurora_mysql.cluster.supervisor.router_monitor import RouterMonitor
 from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S
@@ -142,6 +143,7 @@ class Supervisor:
                 self.group.config.load_retention_s,
             )
             self._tasks.add(asyncio.create_task(pruning, name="prune-load"))
+            delete_removed_files(self.directory, {spec.id for spec in self.group.state.members})
             self.start_processes()
             if NodeDirectory(self.directory.root).exists:
                 self.join_fleet()

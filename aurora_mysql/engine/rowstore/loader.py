@@ -20,6 +20,7 @@ from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.rowstore.unfit_tables import UnfitTables
 from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
 
@@ -27,6 +28,8 @@ from aurora_mysql.engine.rowstore.workers import Workers
 _LOAD_BYTES = 8 << 20
 #: The largest batches that are fetched from DuckDB.
 _FETCH_ROWS = 4096
+#: `Records` takes this much more for a row than the file needs at least.
+_SLOT_BYTES = 24
 
 
 class _NoRoomError(UnstorableError):
@@ -37,8 +40,14 @@ class TableLoader:
     """Runs at most one load for each table. `get_changed_lsn` returns the LSN of a table's last change."""
 
     def __init__(
-        self, file: StoreFile, workers: Workers, apply_queue: ApplyQueue, get_changed_lsn: Callable[[int], int]
+        self,
+        file: StoreFile,
+        workers: Workers,
+        apply_queue: ApplyQueue,
+        get_changed_lsn: Callable[[int], int],
+        unfit: UnfitTables,
     ) -> None:
+        self._unfit = unfit
         self._file, self._workers, self._column_store = file, workers, workers.column_store
         self._apply_queue, self._get_changed_lsn = apply_queue, get_changed_lsn
         #: Cleared while a peer's file may bring the large tables.
@@ -62,8 +71,8 @@ class TableLoader:
     async def _run(self, stored: TableRows) -> None:
         try:
             await self._load(stored)
-        except _NoRoomError as error:
-            stored.suspend(str(error))  # an encrypted cluster's log hides the text of exceptions
+        except _NoRoomError:
+            self._unfit.exclude(stored)
         except STORE_ERRORS as error:
             if isinstance(error, StoreError) and stored.copy is not None:
                 self._file.on_failure(stored.copy.store, error)
@@ -88,6 +97,8 @@ class TableLoader:
                 await self._workers.run(self._file.create)
             if policy.is_small:
                 store.hurry()  # statements wait for this load, which may wait for a save
+            else:
+                self._file.unsaved_table_id = table.id
             store.advance(*self._file.position)
             native = store.create_table(stored.layout.schema)
             copy = TableCopy(self._file, self._workers, store, native, stored.layout, policy.rows)
@@ -139,7 +150,7 @@ class TableLoader:
 
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[Records, None, None]:
         batches: list[pa.RecordBatch] = []
-        rows = size_bytes = written_bytes = 0
+        rows = size_bytes = written_bytes = record_bytes = 0
         if not stored.policy.is_small and not self._column_store.file.is_complete:
             # A load begins by reading whole columns, which would be fetched from the chunk store in vain.
             self._check_room(store, self._estimate_text_bytes(stored))
@@ -148,13 +159,16 @@ class TableLoader:
                 batches.append(batch)
                 rows, size_bytes = rows + batch.num_rows, size_bytes + batch.get_total_buffer_size()
                 if size_bytes - written_bytes >= _LOAD_BYTES:
-                    self._check_room(store, size_bytes * stored.policy.rows // rows)
-                    yield native.encode_for_load(stored.layout.convert(batches))
+                    records = native.encode_for_load(stored.layout.convert(batches))
+                    record_bytes += records.size_bytes
+                    self._check_room(store, (record_bytes - rows * _SLOT_BYTES) * stored.policy.rows // rows)
+                    yield records
                     batches, written_bytes = [], size_bytes
                     stored.read_share = rows / max(rows, stored.policy.rows)
         if batches:
-            self._check_room(store, size_bytes)
-            yield native.encode_for_load(stored.layout.convert(batches))
+            records = native.encode_for_load(stored.layout.convert(batches))
+            self._check_room(store, record_bytes + records.size_bytes - rows * _SLOT_BYTES)
+            yield records
 
     def _estimate_text_bytes(self, stored: TableRows) -> int:
         cursor = self._column_store.borrow()
@@ -165,9 +179,7 @@ class TableLoader:
 
     def _check_room(self, store: Store, table_bytes: int) -> None:
         if table_bytes > self._file.update_limit(store):
-            raise _NoRoomError(
-                "it doesn't fit in cache_file_bytes, the free space, or half of disk_cache_bytes or row_store_bytes"
-            )
+            raise _NoRoomError("the table doesn't fit")
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
         if self._is_unwritten(stored):

@@ -31,6 +31,7 @@ from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
+from aurora_mysql.engine.rowstore.unfit_tables import UnfitTables
 from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.time_slice import wait_unless_killed
@@ -81,11 +82,10 @@ class RowStore:
         self.file.position = collector.lsn, collector.commit_time_us
         self._workers = Workers(executor, column_store)
         self.changes = TableChanges(get_horizon_lsn, collector.collect)
-        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self._tables: dict[int, TableRows] = {}
-        self.warming = Warming(
-            self.loader, self._tables, self.table, lambda one: self._sizes[one.keys.table.storage_name]
-        )
+        self.unfit = UnfitTables(self.file, options, self._tables, self._estimate_rows)
+        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn, self.unfit)
+        self.warming = Warming(self.loader, self._tables, self.table, self._estimate_rows)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
         #: The saved tables while they catch up, the task that runs that, and since when statements wait for it.
         self._catch_up: tuple[CatchUp, asyncio.Task[None]] | None = None
@@ -110,9 +110,14 @@ class RowStore:
         self._start_service(read_ahead_regularly(self.file, self._workers))
         sizes = await self._workers.run(self._workers.column_store.table_rows)
         if self._redo is not None:
+            await self.unfit.restore(self.table)
             await self._open_saved(self._redo)
         self._set_sizes(sizes)
+        self._start_service(self.unfit.review_regularly())
         self.warming.update()
+
+    def _estimate_rows(self, stored: TableRows) -> int:
+        return self._sizes[stored.keys.table.storage_name]
 
     async def _measure_tables(self) -> None:
         self._set_sizes(await self._workers.run(self._workers.column_store.table_rows))
@@ -494,6 +499,7 @@ class RowStore:
         error.__traceback__ = None
         if store is not self.file.store:
             return
+        unfit = self.unfit.find_cause(error)
         self.file.discard(error)
         if self._redo is not None and self._redo.has_peers:
             self.warming.defer_large_loads()
@@ -501,7 +507,9 @@ class RowStore:
             self._catch_up[1].cancel()
         self._collect_hits()
         sizes = {stored: stored.copy.rows for stored in self._tables.values() if stored.copy}
-        if sizes and may_be_full:
+        if unfit is not None:
+            self.unfit.exclude(unfit)
+        elif sizes and may_be_full:
             max(sizes, key=sizes.__getitem__).suspend(error)
         for stored in sizes:
             stored.unload()

@@ -244,6 +244,8 @@ class Saver:
         is_saved = await self._workers.run(save)
         if is_saved and store is self._file.store:
             self._file.saved_position = position
+            if any([copy.last_layout.table.id == self._file.unsaved_table_id for copy in copies]):
+                self._file.unsaved_table_id = None
         self._saved = summary if is_saved else None
         return is_saved
 

@@ -79,6 +79,13 @@ class StoreFile:
         self.position = 0, 0
         #: The position at which the file's last save began, or None if it has no saved state.
         self.saved_position: tuple[int, int] | None = None
+        #: The file's last size limit, and the setting or the resource that has set it.
+        self.limit_bytes = 0
+        self.limit_name = ""
+        #: The id of the last table whose load has begun, until it is saved. Its pages may so far be only in the cache.
+        self.unsaved_table_id: int | None = None
+        #: Called on any thread with the space that the file takes on the disk.
+        self.on_resize: Callable[[int], None] = lambda _: None
         self._directory, self._options, self._executor = directory, options, executor
         self.get_horizon_lsn, self.on_failure = get_horizon_lsn, on_failure
         self.store: Store | None = None
@@ -178,7 +185,8 @@ class StoreFile:
         """Return the size limit of a saved file, or raise StoreError if it won't fit. Call this on a worker thread."""
         limit_bytes = self._measure_disk_limit(written_bytes)
         if limit_bytes < max(size_bytes, self._memory_file_limit_bytes):
-            raise StoreError("it doesn't fit in cache_file_bytes or the free disk space")
+            raise StoreError("it doesn't fit in cache_file_bytes, disk_cache_bytes or the free disk space")
+        self.on_resize(self.size_bytes + written_bytes)
         return limit_bytes
 
     def open_saved(self, path: Path) -> Store:
@@ -210,6 +218,7 @@ class StoreFile:
             log.warning("the row store's file is discarded: %s", str(reason) if is_own else reason)
         with self._open_lock:
             self._release()
+            self.on_resize(0)
             try:
                 if self._path is not None:
                     self._path.unlink(missing_ok=True)
@@ -226,7 +235,7 @@ class StoreFile:
 
     def _release(self) -> None:
         self._earlier_reads, self.store = self.reads, None
-        self.saved_position = None
+        self.saved_position = self.unsaved_table_id = None
         self._cancel_timer()
 
     def update_limit(self, store: Store) -> int:
@@ -236,12 +245,27 @@ class StoreFile:
             StoreError: if the file must move between memory and the disk.
         """
         limit_bytes = self._measure_disk_limit(0 if self._is_in_memory else store.file_bytes)
+        self.limit_name = self._name_limit(limit_bytes)
         if self._is_in_memory:
             if limit_bytes > 4 * self._memory_file_limit_bytes:
                 raise StoreError("the disk has room for the file again")
             limit_bytes = self._memory_file_limit_bytes
         store.set_file_limit(limit_bytes)
+        self.limit_bytes = limit_bytes
+        self.on_resize(self.size_bytes)
         return limit_bytes
+
+    def measure_limit(self) -> int:
+        """Return the size that the file could reach now. Call this on a worker thread. Raises StoreError or OSError."""
+        return max(self._measure_disk_limit(self.size_bytes), self._memory_file_limit_bytes)
+
+    def _name_limit(self, disk_limit_bytes: int) -> str:
+        options = self._options
+        if disk_limit_bytes < options.row_file_bytes:
+            return "the free disk space"
+        if not options.cache_file_bytes:
+            return "row_store_bytes"
+        return "cache_file_bytes" if options.row_file_bytes == options.cache_file_bytes else "disk_cache_bytes"
 
     def _measure_disk_limit(self, size_bytes: int) -> int:
         disk = shutil.disk_usage(self._directory)

@@ -109,7 +109,8 @@ class Warming:
 
     def count_large_rows(self) -> tuple[int, int]:
         """Return about how many rows of large tables the store has, and how many it lacks."""
-        large = [(one.is_loaded, max(self._estimate_rows(one), 1)) for one in self._tables.values() if _is_large(one)]
+        tables = [one for one in self._tables.values() if _is_large(one) and not one.policy.is_unfit]
+        large = [(one.is_loaded, max(self._estimate_rows(one), 1)) for one in tables]
         stored_rows = sum([rows for is_loaded, rows in large if is_loaded])
         return stored_rows, sum([rows for _, rows in large]) - stored_rows
 

@@ -114,6 +114,17 @@ class BlockFile:
         return min(self._count_used_pages() * BLOCK_BYTES, self.size())
 
     @property
+    def limit_bytes(self) -> int:
+        return self._max_pages * BLOCK_BYTES
+
+    def set_limit(self, limit_bytes: int) -> None:
+        """Change the limit of a file that has one. This never waits: worker.py evicts or fetches the difference."""
+        if self._max_pages and (max_pages := max(limit_bytes // BLOCK_BYTES, 1)) != self._max_pages:
+            self._max_pages = max_pages
+            self._pages.set_capacity(max_pages)
+            self.on_pressure()
+
+    @property
     def fetched_bytes(self) -> int:
         return 0 if self.fetcher is None else self.fetcher.fetched_bytes
 
@@ -247,6 +258,12 @@ class BlockFile:
         with self._using(pages):
             self._load(pages, must_keep=True)
         return pages.stop
+
+    def evict_excess(self) -> None:
+        """Evict the pages that exceed a lowered limit, as far as they are stored. Raises OSError."""
+        with self._lock:
+            if not self.is_closed:
+                self._make_room(0)
 
     def freeze(self) -> FrozenFile:
         """Return the current state, once no other is frozen. The caller must pass it to :meth:`thaw`."""

@@ -13,7 +13,7 @@ class SegmentedLru:
     """Evicts pages that were used once before those that were used again, so that a scan can't empty the cache."""
 
     def __init__(self, capacity: int) -> None:
-        self._max_protected = int(capacity * _PROTECTED_SHARE)
+        self.capacity = capacity
         # Dictionaries keep their order: the least recently used page comes first.
         self._probation: dict[int, None] = {}
         self._protected: dict[int, None] = {}
@@ -30,7 +30,7 @@ class SegmentedLru:
     def record_hit(self, page: int) -> None:
         self.remove(page)
         self._protected[page] = None
-        if len(self._protected) > self._max_protected:
+        while len(self._protected) > int(self.capacity * _PROTECTED_SHARE):
             self.add(next(iter(self._protected)))
 
     def remove(self, page: int) -> None:

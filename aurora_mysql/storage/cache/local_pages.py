@@ -57,6 +57,10 @@ class LocalPages:
             for page in added:
                 self._order.add(page)
 
+    def set_capacity(self, max_pages: int) -> None:
+        if self._order is not None:
+            self._order.capacity = max_pages
+
     def mark_present(self, page: int) -> None:
         self.count += not self.present[page]
         self.present[page] = 1

@@ -80,6 +80,7 @@ class CacheWorker:
     def _step(self) -> bool:
         """Do the most urgent work, and return False if there is none."""
         file = self._file
+        file.evict_excess()
         if file.needs_upload:
             upload_for_eviction(file, self._store)
             self._renewed_s = time.monotonic()

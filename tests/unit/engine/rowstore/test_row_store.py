@@ -268,7 +268,7 @@ def test_table_that_cannot_fit_is_not_read_while_blocks_are_missing(tmp_path, mo
             patch.setattr(engine.row_store.loader, "_fetch", None)
             stored.policy.want()
             engine.row_store.loader.request(stored)
-            await until(lambda: "half of disk_cache_bytes" in caplog.text)
+            await until(lambda: "doesn't fit in the row store" in caplog.text)
         assert stored.readable is None
 
     with_session(tmp_path, work)

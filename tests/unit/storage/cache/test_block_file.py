@@ -23,6 +23,7 @@ from aurora_mysql.storage.cache.worker import CacheWorker, hydrate
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from tests.support.block_files import ModelFile, open_checkpoint, publish, read_checkpoint
+from tests.support.cluster import wait_for
 
 KEYS = pytest.mark.parametrize("key", [None, RootKey.generate()], ids=["plain", "encrypted"])
 
@@ -189,6 +190,18 @@ def test_writes_exceed_the_limit_while_nothing_can_be_stored(tmp_path, store, mo
         upload_for_eviction(file, store)
         assert file.disk_bytes <= 8 * BLOCK_BYTES and not file.needs_upload
         assert file.read(file.size(), 0) == model.content
+
+
+def test_the_file_follows_a_changing_limit(tmp_path, store):
+    model = create(store, tmp_path / "a" / "file", 20, limit_pages=64)
+    with closing(model.file) as file:
+        CacheWorker(file, store).start()
+        file.set_limit(8 * BLOCK_BYTES)
+        wait_for(lambda: file.disk_bytes <= 8 * BLOCK_BYTES, 20, "the eviction")
+        assert file.read(file.size(), 0) == model.content and not is_reusable(file.path)
+        file.set_limit(64 * BLOCK_BYTES)
+        wait_for(lambda: is_reusable(file.path), 20, "all pages")
+        assert file.is_complete and file.read(file.size(), 0) == model.content
 
 
 def test_second_process_cannot_open_the_file(tmp_path):
