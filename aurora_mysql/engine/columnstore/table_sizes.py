@@ -1,4 +1,4 @@
-"""Estimated row counts, used to choose between reading from the row store and from DuckDB."""
+"""Estimated row counts and row sizes, used to choose between the row store and DuckDB, and to size batches."""
 
 from __future__ import annotations
 
@@ -26,6 +26,10 @@ class TableSizes:
             self._refreshed_at = applied
             self._rows = await asyncio.get_running_loop().run_in_executor(self._executor, self._column_store.table_rows)
         return self.get_last_estimate(table)
+
+    def estimate_row_bytes(self, table: Table) -> int:
+        """Return the average size of the rows that the applier has added to `table`, or 0 if there are none."""
+        return self._applier.widths.estimate_bytes(table.storage_name, 1)
 
     def get_last_estimate(self, table: Table) -> int:
         return self._rows.get(table.storage_name, 0)

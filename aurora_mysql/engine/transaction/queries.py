@@ -32,6 +32,8 @@ from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import (
     WriteInput,
+    add_batch,
+    count_fetched_rows,
     create_spool,
     read_batches,
     unpack_if_small,
@@ -125,6 +127,11 @@ async def query_value(tx: Transaction, sql: str, params: Sequence[object]) -> An
     return await with_cursor(tx, run, ())
 
 
+def has_wide_rows(tx: Transaction, tables: Sequence[Table]) -> bool:
+    """Return True if a batch of :func:`query_stream` may be too large for a write, which needs a spool instead."""
+    return count_fetched_rows(tx, tables) < STREAM_BATCH_ROWS
+
+
 async def query_for_write(
     tx: Transaction,
     sql: str,
@@ -140,17 +147,19 @@ async def query_for_write(
     def run(cursor: duckdb.DuckDBPyConnection) -> WriteInput:
         relation, spool = _relation(cursor, sql, params), create_spool(tx.engine, order)
         types = [str(kind) for kind in relation.types]
+        has_strings = "VARCHAR" in types or "BLOB" in types
+        fetched_rows = min(count_fetched_rows(tx, tables if has_strings else ()), STREAM_BATCH_ROWS)
         if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
             are_decimal = [kind.startswith("DECIMAL") for kind in types]
-            with relation.to_arrow_reader(STREAM_BATCH_ROWS) as reader:
+            with relation.to_arrow_reader(fetched_rows) as reader:
                 try:
                     for batch in reader:
-                        spool.add_arrays(batch.columns, are_decimal)
+                        add_batch(spool, batch, are_decimal)
                 except OSError as error:
                     raise rebuild_duckdb_error(str(error)) from None
         else:
             cursor.execute(*prepare_query(cursor, sql, params))
-            while rows := cursor.fetchmany(STREAM_BATCH_ROWS):
+            while rows := cursor.fetchmany(fetched_rows):
                 spool.add_rows(Rows(convert_fetched(rows, types)))
         return unpack_if_small(spool)
 

@@ -11,6 +11,9 @@ import sys
 from collections.abc import AsyncIterable, AsyncIterator, Iterator, Sequence
 from itertools import chain
 
+import pyarrow as pa
+
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Rows, RowSpool
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice
@@ -25,10 +28,36 @@ WriteInput = list[Row] | RowSpool
 BATCH_ROWS = 5_000
 #: A spool sorts this much in memory.
 SPOOL_BYTES = 16 << 20
+#: A spool takes about this much from DuckDB at a time.
+_FETCHED_BYTES = 4 << 20
+#: The estimate may be far too high for a query's columns, and each fetch has a fixed cost.
+_MIN_FETCHED_ROWS = 16
+#: A transaction's few large rows say little about the table's other rows.
+_MAX_OWN_ROW_BYTES = 64 << 10
 
 
 def create_spool(engine: EngineState, order: Sequence[int] = ()) -> RowSpool:
     return RowSpool(engine.directory, SPOOL_BYTES, order)
+
+
+def count_fetched_rows(tx: Transaction, tables: Sequence[Table]) -> int:
+    """Return how many rows of a query over `tables` may be fetched at a time, judging by the sizes of their rows."""
+    row_bytes = 1
+    for table in tables:
+        own = tx.handle.open_writes(table.id, ())
+        own_bytes = min(max(own.size_bytes, own.unread_bytes) // max(own.row_count, 1), _MAX_OWN_ROW_BYTES)
+        row_bytes += max(tx.engine.table_sizes.estimate_row_bytes(table), own_bytes)
+    return max(_FETCHED_BYTES // row_bytes, _MIN_FETCHED_ROWS)
+
+
+def add_batch(spool: RowSpool, batch: pa.RecordBatch, are_decimal: Sequence[bool]) -> None:
+    """Add a batch from DuckDB. The spool copies whole buffers, so it gets a batch of large values in parts."""
+    if (size_bytes := batch.get_total_buffer_size()) <= 2 * _FETCHED_BYTES:
+        spool.add_arrays(batch.columns, are_decimal)
+        return
+    step = max(len(batch) * _FETCHED_BYTES // size_bytes, 1)
+    for start in range(0, len(batch), step):
+        spool.add_arrays([pa.concat_arrays([array.slice(start, step)]) for array in batch.columns], are_decimal)
 
 
 def unpack_if_small(spool: RowSpool) -> WriteInput:

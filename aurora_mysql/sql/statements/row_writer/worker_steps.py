@@ -12,7 +12,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 
 #: After this time the writer returns to the event loop, which notices KILL and escalates locks.
-SLICE_S = 0.02
+SLICE_S = 0.05
 #: An input of this size takes long enough for a worker thread, however few rows it has.
 _LONG_BYTES = 256 << 10
 

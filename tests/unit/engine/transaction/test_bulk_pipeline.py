@@ -10,8 +10,11 @@ import pytest
 
 from aurora_mysql.engine.commit_log import CommitLog
 from aurora_mysql.engine.rows import commit_encoder
+from aurora_mysql.engine.transaction import queries
 from aurora_mysql.redo.codec import CommitAssembler, encode_large_commit
 from aurora_mysql.redo.record import Commit
+from aurora_mysql.sql.statements.ddl.rows import batches
+from aurora_mysql.sql.statements.ddl.rows.hidden_table import HiddenTable
 from aurora_mysql.sql.statements.dml.files import load_data
 from aurora_mysql.sql.statements.row_writer import requests, worker_steps
 from aurora_mysql.storage.quorum.layout import Record
@@ -147,3 +150,43 @@ def test_an_interrupted_slice_leaves_no_rows_locks_or_waits(server, session, mon
     query(session, "SET innodb_lock_wait_timeout = 10")
     query(session, FILL)
     assert query(session, "SELECT COUNT(*), SUM(text = 'text') FROM t") == [(ROWS, ROWS)]
+
+
+@pytest.fixture
+def spooled_bytes(monkeypatch):
+    """Record the size of each batch of arrays that a spool copies."""
+    sizes = []
+    add_batch = queries.add_batch
+
+    def add_and_measure(spool, batch, are_decimal):
+        def add_arrays(arrays, are_decimal):
+            sizes.append(sum(array.get_total_buffer_size() for array in arrays))
+            spool.add_arrays(arrays, are_decimal)
+
+        add_batch(SimpleNamespace(add_arrays=add_arrays), batch, are_decimal)
+
+    monkeypatch.setattr(queries, "add_batch", add_and_measure)
+    return sizes
+
+
+def test_large_values_reach_the_spool_in_batches_of_bounded_size(session, spooled_bytes):
+    fill = "INSERT INTO t SELECT n, n, IF(n % 7, REPEAT(CHAR(65 + n % 20), 50000), NULL) FROM n WHERE n % 30 = 0"
+    copy = "INSERT INTO t SELECT -1 - id, v, text FROM t WHERE id >= 0"
+    for statement in (fill, copy):
+        spooled_bytes.clear()
+        query(session, statement)
+        assert sum(spooled_bytes) > 16 << 20 and max(spooled_bytes) <= 8 << 20
+    is_right = "text <=> IF(v % 7, REPEAT(CHAR(65 + v % 20 USING utf8mb4), 50000), NULL)"
+    assert query(session, f"SELECT COUNT(*), SUM({is_right}) FROM t") == [(800, 800)]
+
+
+def test_the_copy_of_a_few_large_rows_is_created_before_the_scan(session, monkeypatch):
+    """DuckDB keeps the rows of a table that is newer than an open transaction in memory."""
+    monkeypatch.setattr(batches, "BATCH_BYTES", 100_000)
+    query(session, "INSERT INTO t SELECT n, n, REPEAT('x', 10000) FROM n WHERE n < 50")
+    events, create, open_scan = [], HiddenTable.create, batches.open_scan
+    monkeypatch.setattr(HiddenTable, "create", lambda *args, **more: events.append("create") or create(*args, **more))
+    monkeypatch.setattr(batches, "open_scan", lambda *args, **more: events.append("scan") or open_scan(*args, **more))
+    query(session, "ALTER TABLE t FORCE")
+    assert events == ["create", "scan"]
+    assert query(session, "SELECT COUNT(*), SUM(LENGTH(text)) FROM t") == [(50, 500_000)]

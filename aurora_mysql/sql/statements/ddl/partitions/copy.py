@@ -97,7 +97,7 @@ async def try_copy_partitions(run: DdlRun, turn: AlterTurn, table: Table, action
     if turn.has_table or (other is not None and HIDDEN_KEY in table.position):
         return False  # the hidden keys of two tables can collide
     moved = await count_matching_rows(run, table, condition) + (await batches.count_rows(run, other) if other else 0)
-    if moved <= _MAX_LOCKED_BATCHES * batches.BATCH_ROWS:
+    if moved <= _MAX_LOCKED_BATCHES * min(batches.count_batch_rows(run, one) for one in (table, other or table)):
         return False
     async with AsyncExitStack() as stack:
         receiver = None if other is None else _Copy(run, other, other)

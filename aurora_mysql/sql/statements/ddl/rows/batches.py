@@ -75,6 +75,11 @@ async def count_rows(run: DdlRun, table: Table) -> int:
     return int((await query(run, f"SELECT count(*) FROM vol.main.{table.physical_name}"))[0][0])
 
 
+def count_batch_rows(run: DdlRun, table: Table) -> int:
+    """Return how many of the table's rows make a batch, judging by their average size."""
+    return min(BATCH_BYTES // (1 + run.engine.table_sizes.estimate_row_bytes(table)) + 1, BATCH_ROWS)
+
+
 def build_batch(table: Table, rows: Sequence[Row]) -> pa.Table:
     arrays = [
         arrow_array([row[position] for row in rows], arrow_type(column.type))

@@ -243,8 +243,9 @@ class Rebuild(Validation):
         return self._new.key_index not in self._indexes
 
     async def begin(self, row_count: int = 0) -> None:
+        has_several_batches = row_count > min(self.batch_rows, batches.count_batch_rows(self._run, self.old))
         # DuckDB can't checkpoint the copied rows if their table is newer than the scan's transaction.
-        if (self.is_online or row_count > batches.BATCH_ROWS) and self._hidden.table is None:
+        if (self.is_online or has_several_batches) and self._hidden.table is None:
             # DuckDB fills an index of unordered values ever more slowly, and the row store will serve its lookups.
             stored = self._run.engine.row_store.table(self.old.id)
             is_loaded = self.is_online and stored is not None and stored.is_loaded
