@@ -15,6 +15,7 @@ from pathlib import Path
 
 import duckdb
 
+from aurora_mysql.engine.columnstore.backlog import measure_commit
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
 from aurora_mysql.engine.engine import Engine
@@ -256,7 +257,7 @@ def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
     batch, size_bytes = [], 0
     for commit in itertools.islice(commits, _BATCH_COMMITS):
         batch.append(commit)
-        if (size_bytes := size_bytes + commit.size_bytes) >= _BATCH_BYTES:
+        if (size_bytes := size_bytes + measure_commit(commit)) >= _BATCH_BYTES:
             break
     return batch
 

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn, Protocol
 
 from aurora_mysql.core._native import LagMeter, RedoReceiver
+from aurora_mysql.engine.columnstore.backlog import measure_commit
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.throttle import MIN_PRESSURE
 from aurora_mysql.errors import AuroraError, QuorumLostError, StorageError
@@ -217,7 +218,7 @@ class Receiver:
             commit = assembler.feed(record)
             if commit is not None:
                 commits.append(commit)
-                size += commit.size_bytes
+                size += measure_commit(commit)
             if len(commits) >= _BATCH_COMMITS or size >= _BATCH_BYTES:
                 break
         return commits, last_lsn

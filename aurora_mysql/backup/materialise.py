@@ -25,7 +25,7 @@ from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.columnstore.applier import Applier
-from aurora_mysql.engine.columnstore.apply_queue import count_batch_rows
+from aurora_mysql.engine.columnstore.backlog import measure_batch
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
@@ -126,7 +126,7 @@ def _batches(commits: Iterator[Commit]) -> Iterator[list[Commit]]:
     rows = 0
     for commit in commits:
         batch.append(commit)
-        rows += count_batch_rows(CommitBatch.of(commit))
+        rows += measure_batch(CommitBatch.of(commit)).rows
         if len(batch) >= _BATCH_COMMITS or rows >= _BATCH_ROWS:
             yield batch
             batch, rows = [], 0

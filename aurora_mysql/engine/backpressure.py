@@ -4,45 +4,46 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.core._native import CommitPipeline, Throttle
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, compute_row_s
 from aurora_mysql.engine.waits import Wait, Waiting, WaitingSession
+from aurora_mysql.redo.record import Commit, TableChange
 
 
 class Backpressure:
-    """Combines the backlogs of DuckDB, the row store and the readers."""
+    """Combines the backlogs of DuckDB, the row store and the readers. Large commits hold back only other large ones."""
 
     def __init__(self, apply_queue: ApplyQueue, row_store: RowStore, throttle: Throttle) -> None:
         self._apply_queue, self._row_store, self._throttle = apply_queue, row_store, throttle
         #: Returns the backlog of the slowest reader, as a share of its limit. The writer's redo stream replaces it.
         self.get_reader_pressure: Callable[[], float] = lambda: 0.0
 
-    @property
-    def has_capacity(self) -> bool:
-        """True if both stores have room for another commit."""
-        return self._apply_queue.has_capacity and self._row_store.has_capacity
+    def has_room(self, *, for_large: bool) -> bool:
+        """Return True if both stores have room for another large or small commit."""
+        return self._apply_queue.backlog.has_room(for_large=for_large) and self._row_store.has_room(for_large=for_large)
 
-    async def wait_for_capacity(self) -> None:
-        await self._row_store.wait_for_capacity()
-        await self._apply_queue.wait_for_capacity()
+    async def wait_for_capacity(self, *, for_large: bool = True) -> None:
+        await self._row_store.wait_for_capacity(for_large=for_large)
+        await self._apply_queue.wait_for_capacity(for_large=for_large)
 
     def get_pressure(self) -> float:
         """Return the largest backlog of DuckDB, the row store and the readers, as a share of its limit."""
         of_readers = min(self.get_reader_pressure(), MAX_READER_PRESSURE)
-        return max(self._apply_queue.pressure, self._row_store.file.pressure, of_readers)
+        return max(self._apply_queue.backlog.pressure, self._row_store.file.pressure, of_readers)
 
     def apply_to(self, pipeline: CommitPipeline) -> None:
         """Give the core the admitted rate. While a store has no room, it leaves commits to :meth:`wait_to_commit`."""
         self._throttle.set_row_s(compute_row_s(self.get_pressure()))
-        pipeline.set_admitting(self.has_capacity)
+        pipeline.set_admitting(self.has_room(for_large=False))
 
-    async def wait_to_commit(self, session: WaitingSession) -> None:
-        """Wait for the throttle, and until both stores have room."""
+    async def wait_to_commit(self, session: WaitingSession, changes: Sequence[TableChange]) -> None:
+        """Wait for the throttle, and until both stores have room for `changes`."""
         with Waiting(session, Wait.THROTTLING):
             if delay_s := self._throttle.get_delay_s(time.monotonic()):
                 await asyncio.sleep(delay_s)
-            await self.wait_for_capacity()
+            await self.wait_for_capacity(for_large=is_large(Commit(changes=changes)))

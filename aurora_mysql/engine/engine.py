@@ -31,7 +31,7 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
-from aurora_mysql.engine.commit_log import CommitLog, WritableVolume
+from aurora_mysql.engine.commit_log import CommitLog, WritableVolume, is_large
 from aurora_mysql.engine.core_notices import CoreNotices
 from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
@@ -259,8 +259,7 @@ class Engine:
 
     def _publish(self) -> None:
         """Show the visible state to the core's threads."""
-        allows_views = self.row_store.bulk_lsn <= self.applied_lsn
-        self.native.core.publish(self.collector.lsn, allows_views, self._log is not None, self.write_guard is not None)
+        self.native.core.publish(self.collector.lsn, True, self._log is not None, self.write_guard is not None)
 
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
@@ -319,7 +318,6 @@ class Engine:
         self.row_store.applied(batches)
         if self._log is not None:
             self.backpressure.apply_to(self._log.pipeline)
-        self._publish()
 
     def _handle_failure(self, error: Exception) -> None:
         self.failure = error
@@ -348,7 +346,8 @@ class Engine:
 
     def try_ingest(self, commits: Sequence[Commit], vdl: int) -> bool:
         """Ingest `commits` without blocking. Return False, changing nothing, if that would wait for the applier."""
-        if not self.backpressure.has_capacity or any([commit.schema is not None for commit in commits]):
+        has_room = self.backpressure.has_room(for_large=any(map(is_large, commits)))
+        if not has_room or any([commit.schema is not None for commit in commits]):
             return False
         with self.collector.pause():
             for commit in commits:
@@ -369,7 +368,7 @@ class Engine:
         self.row_store.add(batch)
         self.apply_queue.add(batch)
         if self._log is None:
-            self.collector.installer.set_backlogged(not self.backpressure.has_capacity)
+            self.collector.installer.set_backlogged(not self.backpressure.has_room(for_large=False))
             return
         self.backpressure.apply_to(self._log.pipeline)
         self.collector.count_written_rows(batch)
@@ -383,6 +382,8 @@ class Engine:
         A read that starts after this returns sees them. Schema changes wait for the applier, since the catalog and
         DuckDB must change together. Commits at or below `visible_lsn` are skipped.
         """
+        if any(map(is_large, commits)):
+            await self.backpressure.wait_for_capacity()
         with self.collector.pause():
             for commit in commits:
                 if commit.lsn <= self.collector.lsn:
@@ -394,8 +395,7 @@ class Engine:
                     await self.apply_queue.wait(commit.lsn, ())
                     self._swap_catalog(commit)
                 self.collector.make_visible(batch)
-        if not self.backpressure.has_capacity:
-            await self.backpressure.wait_for_capacity()
+        await self.backpressure.wait_for_capacity(for_large=False)
 
     # --- redo out (writer) -----------------------------------------------------------------------------------
 

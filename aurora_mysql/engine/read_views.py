@@ -1,7 +1,8 @@
 """DuckDB's snapshots for the read views of transactions.
 
 A read view is an LSN in the core. It gets a snapshot when a statement reads it in DuckDB, or when the applier is about
-to pass it. The snapshots are kept by transaction id, so it doesn't matter which thread runs or ends the transaction.
+to pass it. A snapshot that lacks a large commit is replaced once DuckDB has that commit, and before the applier passes
+the view. The snapshots are kept by transaction id, so it doesn't matter which thread runs or ends the transaction.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from aurora_mysql.core._native import Core
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.overlay_limits import open_partial_snapshot
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
 from aurora_mysql.redo.batch import join_up_to
 from aurora_mysql.util.threads import create_on_thread
@@ -39,8 +41,13 @@ class _View:
     snapshot: Snapshot | None = None
     #: A second snapshot that runs no user's query. A failed query ends DuckDB's transaction, and this one survives.
     reserve: Snapshot | None = None
+    #: Replaces a snapshot that lacks tables at the next query, because the current one may still use that snapshot.
+    successor: Snapshot | None = None
     is_pinned: bool = False
     opening: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+    def list_snapshots(self) -> list[Snapshot]:
+        return [one for one in (self.snapshot, self.reserve, self.successor) if one is not None]
 
 
 @dataclass(slots=True)
@@ -61,12 +68,22 @@ class ReadViews:
         return transaction_id in self._views
 
     async def open(self, transaction_id: int, lsn: int) -> Snapshot | None:
-        """Return the snapshot for a transaction's queries, or None if its read view has ended."""
-        view = self._watch(transaction_id, lsn)
-        if view is not None and view.snapshot is None:
+        """Return the snapshot for a transaction's next query, or None if its read view has ended."""
+        if (view := self._watch(transaction_id, lsn)) is None:
+            return None
+        if view.snapshot is None or self._is_replaceable(view.snapshot):
             async with view.opening:
-                view.snapshot = view.snapshot or await self._open_snapshot(transaction_id, view)
-        return None if view is None else view.snapshot
+                if transaction_id not in self._views:
+                    return None
+                if view.snapshot is not None and self._is_replaceable(view.snapshot):
+                    self.abandon(transaction_id, view.snapshot)
+                if view.snapshot is None:
+                    view.snapshot = view.successor or await self._open_snapshot(transaction_id, view)
+                    view.successor = None
+        return view.snapshot
+
+    def _is_replaceable(self, snapshot: Snapshot) -> bool:
+        return any(lsn <= self.apply_queue.applied_lsn for lsn in snapshot.lacking.values())
 
     def get_snapshot(self, transaction_id: int) -> Snapshot | None:
         view = self._views.get(transaction_id)
@@ -75,6 +92,13 @@ class ReadViews:
     def get_reserve(self, transaction_id: int) -> Snapshot | None:
         view = self._views.get(transaction_id)
         return None if view is None else view.reserve
+
+    def find_owner(self, cursor_id: int | None) -> int | None:
+        """Return the transaction that has a snapshot on the cursor with this `id`. Any thread may call this."""
+        for transaction_id, view in self._views.copy().items():
+            if any(id(snapshot.cursor) == cursor_id for snapshot in view.list_snapshots()):
+                return transaction_id
+        return None
 
     async def pin_before(self, lsn: int) -> None:
         """Open the snapshots of the read views before `lsn`, which the applier is about to apply."""
@@ -87,7 +111,7 @@ class ReadViews:
     def take(self, transaction_id: int) -> list[Snapshot]:
         """Forget a read view that has ended, and return its snapshots, which the caller must release."""
         view = self._views.pop(transaction_id, None)
-        return [] if view is None else [one for one in (view.snapshot, view.reserve) if one is not None]
+        return [] if view is None else view.list_snapshots()
 
     def release(self, snapshots: Iterable[Snapshot]) -> None:
         """End snapshots in the background, each once no thread uses its cursor."""
@@ -112,7 +136,7 @@ class ReadViews:
         self.release_ended(list(self._views))
 
     def abandon(self, transaction_id: int, snapshot: Snapshot) -> None:
-        """Give up a snapshot whose cursor a thread still uses. The transaction's next query opens another one."""
+        """Give up a snapshot, even if a thread still uses its cursor. The transaction's next query gets another one."""
         view = self._views.get(transaction_id)
         if view is not None and view.snapshot is snapshot:
             view.snapshot = None
@@ -129,12 +153,16 @@ class ReadViews:
         return view if view is not None and view.lsn == lsn else None
 
     async def _pin(self, transaction_id: int, lsn: int) -> None:
-        """Open both snapshots of a read view. A failure costs only that transaction its later reads (1412)."""
+        """Open the snapshots of a read view. A failure costs only that transaction its later reads (1412)."""
         if (view := self._watch(transaction_id, lsn)) is None:
             return
         view.is_pinned = True
         try:
-            await self.open(transaction_id, lsn)
+            async with view.opening:
+                if view.snapshot is None:
+                    view.snapshot = await self._open_snapshot(transaction_id, view)
+                elif view.snapshot.lacking:
+                    view.successor = await self._open_snapshot(transaction_id, view)
             view.reserve = await self._open_snapshot(transaction_id, view)
         except duckdb.Error as error:
             log.warning("transaction %d: its read view is lost: %s", transaction_id, error)
@@ -143,8 +171,10 @@ class ReadViews:
         self.collect()  # the core may have opened the view
         pending = join_up_to(list(self.apply_queue.pending), view.lsn)
         store = self.column_store
+        # A pinned view can't wait for the applier. It overlays only a part of one batch, which has no large commit.
+        begin = open_snapshot if view.is_pinned else open_partial_snapshot
         snapshot: Snapshot = await create_on_thread(
-            self.executor, partial(open_snapshot, store, view.lsn, pending, view.catalog), partial(end_snapshot, store)
+            self.executor, partial(begin, store, view.lsn, pending, view.catalog), partial(end_snapshot, store)
         )
         if self._views.get(transaction_id) is not view:
             self.release([snapshot])

@@ -30,7 +30,7 @@ from aurora_mysql.core.lock_names import Resource, name_metadata_lock
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.private_catalog import PrivateCatalog, merge_deltas
 from aurora_mysql.engine.transaction.queries import query_stream
-from aurora_mysql.engine.transaction.read_view import take_view, wait_for_bulk_changes
+from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
@@ -119,7 +119,6 @@ class SchemaDraft:
         if not tx.snapshot_lsn or changes.changed_since(tx.snapshot_lsn).isdisjoint(self._drafts):
             return
         await engine.apply_queue.wait(engine.visible_lsn)
-        await wait_for_bulk_changes(tx)  # the event loop installs commits even during a pause
         with engine.collector.pause():  # the new view must have no commit that this check has missed
             tables = (engine.catalog.tables_by_id.get(one) for one in changes.changed_since(tx.snapshot_lsn))
             if all(one is None or one.id in self._drafts or one.database == INTERNAL_DATABASE for one in tables):
@@ -149,8 +148,8 @@ class SchemaDraft:
         sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
         async with aclosing(await query_stream(tx, sql, tables=[table], latest=True)) as batches:
             async for rows in batches:
-                await engine.backpressure.wait_to_commit(self._ctx)
                 change = TableChange(draft.id, rows, (), RowsBefore())
+                await engine.backpressure.wait_to_commit(self._ctx, [change])
                 await engine.commit_log.commit(Commit(changes=[change], gtid_count=0))
         self._add_step(CatalogDelta(tables={(table.database, table.name): draft}), copied=table)
 
@@ -245,7 +244,7 @@ class SchemaDraft:
 
     async def _publish(self) -> None:
         engine, (changes, _) = self._engine, await self._tx.freeze()
-        await engine.backpressure.wait_to_commit(self._ctx)
+        await engine.backpressure.wait_to_commit(self._ctx, changes)
         async with engine.schema.with_table_exclusive(self._ctx, ()):
             delta, private = self._private.split(self._merge_changes())
             self._check_conflicts(delta)

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 #: A commit needs this many of the six storage copies.
 _WRITE_QUORUM = 4
 _MAX_ARCHIVE_LAG_S = 60
+#: Short transactions often delay a checkpoint after a schema change, which does no harm.
+_MIN_REPORTED_HOLD_S = 10
 _SERVING = ("available", PAUSED)
 
 
@@ -58,6 +60,15 @@ def _find_outages(document: StatusDocument) -> Iterator[str]:
         yield "the volume has no write quorum"
 
 
+def _find_held_checkpoints(document: StatusDocument) -> Iterator[str]:
+    for item in document["instances"]:
+        if (hold := item.get("checkpoint_hold")) is not None and hold["held_s"] >= _MIN_REPORTED_HOLD_S:
+            holder = (
+                "a long statement" if hold["session_id"] is None else f"a transaction of session {hold['session_id']}"
+            )
+            yield f"{holder} has held back the checkpoints of {item['id']} for {hold['held_s']:.0f} s"
+
+
 def _find_faults(document: StatusDocument) -> Iterator[str]:
     if not document.get("supervisor", True):
         yield "no supervisor is running"
@@ -72,6 +83,7 @@ def _find_faults(document: StatusDocument) -> Iterator[str]:
         if machines.get("held_up"):
             yield f"rebalancing is blocked: {machines['held_up']}"
     yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] not in _SERVING)
+    yield from _find_held_checkpoints(document)
     for error in filter(None, (item.get("replication_error") for item in document["instances"])):
         outcome = "has stopped with" if error["is_stopped"] else "is trying to reconnect after"
         yield f"replication from the source {outcome} error {error['number']} (see SHOW REPLICA STATUS)"

@@ -10,6 +10,8 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.process.instance_report import CacheReport, InstanceReport, WriterReport
+from aurora_mysql.cluster.process.status_document import CheckpointHold
+from aurora_mysql.engine.held_checkpoints import find_held_checkpoints
 
 
 class InstanceReporter:
@@ -39,6 +41,7 @@ class InstanceReporter:
                 part is not None and part.wants_checkpoint for part in (volume, self._role.space_reclaimer)
             ),
             "checkpoint_rank": 0 if instance.checkpointer is None else instance.checkpointer.rank,
+            "checkpoint_hold": self._report_checkpoint_hold(),
         }
         if instance.accepts_clients:  # gateways and routers send clients as soon as they learn this port
             report["passed_port"] = self._routing.port
@@ -66,6 +69,11 @@ class InstanceReporter:
             "accepts_links": True,
             "planning": self._instance.is_planning,
         }
+
+    def _report_checkpoint_hold(self) -> CheckpointHold | None:
+        engine = self._instance.started_engine
+        held = None if engine is None else find_held_checkpoints(engine)
+        return None if held is None else {"session_id": held.session_id, "held_s": round(held.held_s, 1)}
 
     def _lag_ms(self) -> float | None:
         lag_ms = 0.0 if self._instance.is_writer else self._instance.lag.lag_ms(time.time_ns() // 1000)

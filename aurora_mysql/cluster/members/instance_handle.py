@@ -256,6 +256,7 @@ class InstanceHandle:
             "row_store": activity,
             "has_tables": self.has_tables,
             "unfit_tables": self.heartbeat.get("unfit_tables", []),
+            "checkpoint_hold": self.heartbeat.get("checkpoint_hold"),
             "memory": self.heartbeat.get("memory"),
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
             "modes": self.heartbeat.get("modes", []) if self.is_writer else [],

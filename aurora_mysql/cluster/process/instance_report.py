@@ -8,7 +8,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypedDict
 
-from aurora_mysql.cluster.process.status_document import EngineStatus, InstanceResources, Role, UnfitTable
+from aurora_mysql.cluster.process.status_document import (
+    CheckpointHold,
+    EngineStatus,
+    InstanceResources,
+    Role,
+    UnfitTable,
+)
 
 if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.replication.replica.service import ReplicationErrorDocument
@@ -68,6 +74,7 @@ class InstanceReport(CacheReport, WriterReport, total=False):
     resources: InstanceResources
     checkpoint_wanted: bool
     checkpoint_rank: int
+    checkpoint_hold: CheckpointHold | None
     passed_port: int
     engine: EngineStatus
     catching_up: bool

@@ -52,6 +52,13 @@ class UnfitTable(TypedDict):
     limit: str
 
 
+class CheckpointHold(TypedDict):
+    """An open transaction has kept an instance from writing checkpoints for `held_s`. Its session may be unknown."""
+
+    session_id: int | None
+    held_s: float
+
+
 class InstanceSummary(TypedDict):
     """This is what is known of an instance even without a supervisor."""
 
@@ -71,6 +78,7 @@ class InstanceStatus(InstanceSummary, total=False):
     row_store: str | None
     has_tables: bool
     unfit_tables: Sequence[UnfitTable]
+    checkpoint_hold: CheckpointHold | None
     memory: dict[str, int] | None
     replication_error: ReplicationErrorDocument | None
     modes: Sequence[str]

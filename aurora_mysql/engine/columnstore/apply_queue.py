@@ -18,15 +18,15 @@ from typing import TypeVarTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.backlog import Backlog, measure_batch
+from aurora_mysql.engine.columnstore.blockage import Blockage, record_blockage
 from aurora_mysql.engine.columnstore.deferral import RECENT_READ_S, Deferral
 from aurora_mysql.engine.columnstore.schema_statements import ignores_rows
-from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import CheckpointBlockedError, StorageError
 from aurora_mysql.redo.batch import CommitBatch
-from aurora_mysql.redo.record import Commit, SchemaChange
-from aurora_mysql.redo.spilled_changes import is_spilled, measure_change
+from aurora_mysql.redo.record import SchemaChange
 from aurora_mysql.util.threads import ThreadPool
 
 #: A staged schema change blocks all other commits. It is rolled back if it is not durable within this time.
@@ -54,26 +54,8 @@ _SHORT_READ_S = 4.0
 _POLL_INTERVAL_S = 0.005
 #: Applied rows that the event loop processes per iteration (up to a millisecond of work).
 _ROWS_PER_CHUNK = 250
-#: Larger rows count as several, so that row limits also bound bytes.
-_ROW_BYTES = 512
-#: Commits wait while the pending ones take more than 1/N of DuckDB's memory limit, on top of it.
-_PENDING_MEMORY_DIVISOR = 3
 
 _Arguments = TypeVarTuple("_Arguments")
-
-
-def count_batch_rows(batch: CommitBatch) -> int:
-    """Return the size of commits in row images, the unit of the queue's limits."""
-    return max(batch.rows, batch.size_bytes // _ROW_BYTES) if batch.rows else 0
-
-
-def _measure_batch(batch: CommitBatch) -> int:
-    """Return the approximate memory of the commits' rows. The redo of a large one is compressed."""
-    if not isinstance(batch.source, Commit):
-        return 3 * batch.size_bytes  # as records, as rows, and joined
-    if not is_large(batch.source):
-        return batch.size_bytes
-    return sum([measure_change(change) for change in batch.source.changes if not is_spilled(change)])
 
 
 class ApplyQueue:
@@ -102,17 +84,15 @@ class ApplyQueue:
         self._on_failure = on_failure
         self.deferral = Deferral(applier, layout_of)
         self.pending: deque[CommitBatch] = deque()
-        #: The number of row images and the memory of each item in `pending`.
-        self._sizes: deque[tuple[int, int]] = deque()
-        self.pending_rows = self.pending_bytes = 0
-        self._max_bytes = options.memory_limit_bytes // _PENDING_MEMORY_DIVISOR
+        self.backlog = Backlog(options)
         #: For each `storage_name`, the number of callers for which batches leave no delta.
         self._kept_merged = Counter[str]()
         self._jobs: set[asyncio.Task[None]] = set()
         #: The pending commits that the applier has not received yet. Batches are formed on arrival, because visiting
         #: thousands of commits seconds later would miss the CPU cache.
         self._batches: deque[list[CommitBatch]] = deque()
-        self._last_batch_rows = 0
+        #: The rows that the last of those batches may still take, or -1 if it is complete.
+        self._free_batch_rows = -1
         self.applied_lsn = applier.applied_lsn
         self.checkpointed_lsn = applier.applied_lsn
         self.checkpointed_time_us = applier.applied_time_us
@@ -128,6 +108,9 @@ class ApplyQueue:
         #: Starts at the first change after a checkpoint. Each time it fires, it marks the next checkpoint overdue.
         self._overdue_timer: asyncio.TimerHandle | None = None
         self._is_overdue = False
+        self._is_checkpointing = False
+        #: Set from a checkpoint that an open transaction has blocked until one succeeds.
+        self.blockage: Blockage | None = None
         self._commits_since_checkpoint, self._retry_at_s = 0, 0.0
         self._cheap_at_s = time.monotonic() + _CHEAP_PAUSE_S
         #: Held while the file must not be checkpointed (it is about to be frozen).
@@ -143,21 +126,23 @@ class ApplyQueue:
         self._task = asyncio.get_running_loop().create_task(self._run(), name="apply-queue")
 
     def add(self, commits: CommitBatch) -> None:
-        rows, size_bytes = count_batch_rows(commits), _measure_batch(commits)
+        size = measure_batch(commits)
         self.pending.append(commits)
-        self._sizes.append((rows, size_bytes))
-        self.pending_bytes += size_bytes
-        self.pending_rows += rows
-        self._last_batch_rows += rows
-        if self._batches and self._last_batch_rows <= self._options.apply_batch_rows:
+        self.backlog.add(size)
+        if self._batches and size.rows <= self._free_batch_rows and not size.is_large:
             self._batches[-1].append(commits)
+            self._free_batch_rows -= size.rows
         else:
             self._batches.append([commits])
-            self._last_batch_rows = rows
+            # DuckDB must stop after a large commit, because the read views that follow it don't overlay it.
+            self._free_batch_rows = -1 if size.is_large else self._options.apply_batch_rows - size.rows
         self._work.set()
-        is_half_full = 2 * self.pending_bytes > self._max_bytes
-        if is_half_full or (self.pending_rows >= self._options.apply_soon_rows and self._has_full_batch()):
+        if self.backlog.is_half_full or (self.pending_rows >= self._options.apply_soon_rows and self._has_full_batch()):
             self._urgent.set()
+
+    @property
+    def pending_rows(self) -> int:
+        return self.backlog.rows
 
     def record_read(self) -> None:
         """Record a DuckDB read, which keeps the backlog small for a while."""
@@ -172,21 +157,17 @@ class ApplyQueue:
         return self.pending_rows >= (options.apply_soon_rows if self._has_recent_read() else options.apply_unasked_rows)
 
     @property
-    def has_capacity(self) -> bool:
-        """True while at most `dirty_rows_limit` rows are pending, and they fit their share of the memory."""
-        return self.pending_rows <= self._options.dirty_rows_limit and self.pending_bytes <= self._max_bytes
-
-    @property
-    def pressure(self) -> float:
-        return self.pending_rows / self._options.dirty_rows_limit
+    def is_busy(self) -> bool:
+        """True if a wait for the applier may be long, because a large commit or a checkpoint comes first."""
+        return self.backlog.has_large_commit or self._is_checkpointing
 
     @property
     def is_awaited(self) -> bool:
         """True while a statement waits for the applier."""
         return bool(self._waiters or self._schema_changes or self._jobs)
 
-    async def wait_for_capacity(self) -> None:
-        while not self.has_capacity:
+    async def wait_for_capacity(self, *, for_large: bool = True) -> None:
+        while not self.backlog.has_room(for_large=for_large):
             await self.wait(self.pending[0].lsn, ())
 
     async def wait(self, lsn: int, tables: Sequence[Table] | None = None) -> None:
@@ -337,19 +318,31 @@ class ApplyQueue:
         Raises:
             CheckpointHeldUpError: while an open transaction predates a schema change.
         """
-        run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
         async with self.file_lock, self._apply_lock:
             began_s = time.monotonic()
-            await self._write_deltas(self._applier.write_deltas_for_checkpoint)
-            await run(self._applier.prepare_checkpoint)
-            await self._wait_for_short_reads()
-            lsn = await run(self._applier.checkpoint)
+            lsn = await self._write_checkpoint()
             self._cheap_at_s = began_s + max(_CHEAP_PAUSE_S, _CHEAP_PAUSE_FACTOR * (time.monotonic() - began_s))
             if self._overdue_timer is not None:
                 self._overdue_timer.cancel()
                 self._overdue_timer = None
             self._is_overdue, self._commits_since_checkpoint = False, 0
             self.checkpointed_lsn, self.checkpointed_time_us = lsn, self._applier.checkpointed_time_us
+        return lsn
+
+    async def _write_checkpoint(self) -> int:
+        run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
+        self._is_checkpointing = True
+        try:
+            await self._write_deltas(self._applier.write_deltas_for_checkpoint)
+            await run(self._applier.prepare_checkpoint)
+            await self._wait_for_short_reads()
+            lsn = await run(self._applier.checkpoint)
+        except CheckpointBlockedError as error:
+            self.blockage = record_blockage(self.blockage, error, self._applier.oldest_read_start_s)
+            raise
+        finally:
+            self._is_checkpointing = False
+        self.blockage = None
         return lsn
 
     async def _wait_for_short_reads(self) -> None:
@@ -488,10 +481,7 @@ class ApplyQueue:
         for number in range(1, count + 1):
             commit = self.pending.popleft()
             chunk.append(commit)
-            commit_rows, size_bytes = self._sizes.popleft()
-            rows += commit_rows
-            self.pending_rows -= commit_rows
-            self.pending_bytes -= size_bytes
+            rows += self.backlog.remove_oldest().rows
             if rows < _ROWS_PER_CHUNK and number < count:
                 continue
             self.applied_lsn = commit.lsn

@@ -317,6 +317,11 @@ class ColumnStore:
         with self._pool_lock:
             return next(iter(self._borrowed.values()), math.inf)
 
+    def get_oldest_cursor_id(self) -> int | None:
+        """Return the `id` of the open cursor that was borrowed first."""
+        with self._pool_lock:
+            return next(iter(self._borrowed), None)
+
     def checkpoint(self, vacuum_tasks: int = 1) -> None:
         """Write all applied changes to the file. Call on the applier thread.
 

@@ -56,7 +56,7 @@ class Deferral:
         if any(map(self._is_read, self._table_rows)):
             return False
         for commit in reversed(commits):
-            # The catalog waits for the applier after a schema change, and new read views do after a large commit.
+            # The catalog waits for the applier after a schema change, and queries do after a large commit.
             if commit.schema is not None or is_large(commit) or not all(map(self._try_add, commit.changes)):
                 return False
             self.lsn = commit.lsn

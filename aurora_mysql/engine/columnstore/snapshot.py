@@ -149,6 +149,7 @@ class Snapshot:
     DuckDB was one schema change ahead. `newer_tables` have changed in between, and can be read only from copies.
     `sources` has the relations of those copies, and of the tables that were altered in place after `catalog`.
     `deltas` has the changes up to `base_lsn` that the tables in the DuckDB transaction lack.
+    `lacking` has the tables that can't be read, each with the LSN that DuckDB must reach for a snapshot that can.
     """
 
     lsn: int
@@ -162,7 +163,12 @@ class Snapshot:
     broken: bool = False
     newer_tables: frozenset[int] = frozenset()
     sources: dict[int, str] = field(default_factory=dict)
+    lacking: Mapping[int, int] = field(default_factory=dict)
     _images: dict[int, dict[Key, Row | None]] = field(default_factory=dict)
+
+    def get_lacking_lsn(self, tables: Iterable[Table]) -> int:
+        """Return the highest LSN that `lacking` has for `tables`, or 0."""
+        return max([self.lacking.get(table.id, 0) for table in tables], default=0)
 
     def get_source(self, table: Table, candidates: str = "") -> str:
         """Return the relation that has the table's rows, apart from its :meth:`images`. Call on a worker thread.

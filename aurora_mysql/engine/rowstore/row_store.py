@@ -44,7 +44,7 @@ from aurora_mysql.redo.spilled_changes import is_spilled
 log = logging.getLogger(__name__)
 
 #: Columnar changes, and those that take a commit beyond this many rows, are bulk changes. They are too large to overlay
-#: on DuckDB row by row, so DuckDB reads and new snapshots wait for the applier.
+#: on DuckDB row by row, so DuckDB's reads of their tables wait for the applier.
 BULK_ROWS = 10_000
 #: Statements wait this long for the catch-up of a large table, which DuckDB's scans would only slow down.
 _MAX_LARGE_WAIT_S = 30.0
@@ -95,11 +95,9 @@ class RowStore:
         self._installed_schema_lsn = 0
         #: The approximate number of rows of each table, by its storage name.
         self._sizes: Counter[str] = Counter()
-        #: The copies for whose backlog further commits must wait.
+        #: The copies for whose backlog large commits must wait, and perhaps small ones.
         self._overloaded: set[TableCopy] = set()
         self._save_schedule = SaveSchedule(self.file, self.warming.has_built)
-        #: The LSN of the newest bulk change of any table.
-        self.bulk_lsn = 0
         self.misses = 0
         self._earlier_hits = 0
 
@@ -236,16 +234,20 @@ class RowStore:
             return Coverage.NONE
         return Coverage.SERVED if stored.is_loaded else Coverage.PENDING
 
-    @property
-    def has_capacity(self) -> bool:
-        """False while commits must wait, because the store is too far behind with a table that it must keep."""
-        if self._overloaded:
-            self._overloaded = {copy for copy in self._overloaded if not copy.is_idle}
-        return not self._overloaded and not (self.file.pressure >= 1 and self._has_large_memtables())
+    def has_room(self, *, for_large: bool) -> bool:
+        """Return False while large or small commits must wait, because the store is too far behind with a table."""
+        return not self._find_overloaded(for_large) and not (self.file.pressure >= 1 and self._has_large_memtables())
 
-    async def wait_for_capacity(self) -> None:
-        while not self.has_capacity:
-            await (next(iter(self._overloaded)).wait_until_idle() if self._overloaded else self.file.wait_for_flush())
+    def _find_overloaded(self, for_large: bool) -> TableCopy | None:
+        if not self._overloaded:
+            return None
+        self._overloaded = {copy for copy in self._overloaded if not copy.is_idle}
+        return next((copy for copy in self._overloaded if for_large or copy.has_many_small_changes), None)
+
+    async def wait_for_capacity(self, *, for_large: bool = True) -> None:
+        while not self.has_room(for_large=for_large):
+            copy = self._find_overloaded(for_large)
+            await (self.file.wait_for_flush() if copy is None else copy.wait_until_idle())
 
     def _list_saveable(self) -> tuple[list[TableCopy], int] | None:
         if self._catch_up is not None or self.changes.schema_lsn < self._installed_schema_lsn:
@@ -469,8 +471,7 @@ class RowStore:
     def _record_bulk_change(self, stored: TableRows, commit: Commit) -> None:
         stored.bulk_lsn = commit.lsn
         if stored.keys.table.is_rebuild:
-            return  # No read view needs these rows, and ALTER TABLE decides about the load.
-        self.bulk_lsn = commit.lsn
+            return  # ALTER TABLE decides about the load.
         if stored.duplicates:
             stored.duplicates, stored.duplicates_searched = {}, False
 

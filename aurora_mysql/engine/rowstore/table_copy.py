@@ -13,6 +13,7 @@ import duckdb
 import pyarrow as pa
 
 from aurora_mysql.core._native import Installer, Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
@@ -25,7 +26,7 @@ from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, load_change
+from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, load_change, measure_change
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
@@ -34,8 +35,9 @@ log = logging.getLogger(__name__)
 MAX_INLINE_ROWS = 2000
 #: A commit with this many rows of a table counts as a bulk write. With the second number, it bypasses the memtable.
 _MIN_BULK_ROWS, _MIN_INGESTED_ROWS = 500, 20_000
-#: Further commits wait once this many rows of several commits have queued up.
+#: Further commits wait once this many rows or bytes of several commits have queued up.
 _MAX_BACKLOG_ROWS = 100_000
+_MAX_BACKLOG_BYTES = 64 << 20
 #: While clients commit, a prefetch pauses for this many times its CPU time. They cache the pages that they need anyway.
 _PREFETCH_PAUSE_RATIO = 9
 #: What the store, DuckDB and Arrow raise when a table can't be stored.
@@ -76,6 +78,10 @@ class TableCopy:
         self.is_complete = self.is_dropped = False
         self._backlog: deque[tuple[int, TableChange | Redefinition]] = deque()
         self._backlog_rows = self._defined_lsn = 0
+        #: For each change in the backlog, its memory, and its rows unless its commit is large. Their sums follow.
+        self._sizes: deque[tuple[int, int]] = deque()
+        self._backlog_bytes = 0
+        self._small_rows = 0
         self._applying: asyncio.Task[None] | None = None
         self._building: asyncio.Task[None] | None = None
         self._prefetching: asyncio.Task[None] | None = None
@@ -99,6 +105,11 @@ class TableCopy:
                 self._fail(error)
             return
         self._backlog_rows += count_rows(change)
+        size_bytes = 0 if is_spilled(change) else measure_change(change)
+        small_rows = 0 if is_spilled(change) or commit_rows > MAX_INLINE_ENCODED_ROWS else count_rows(change)
+        self._sizes.append((size_bytes, small_rows))
+        self._backlog_bytes += size_bytes
+        self._small_rows += small_rows
         self._queue(lsn, change)
 
     def make_target(self, installer: Installer, table_id: int) -> None:
@@ -111,7 +122,14 @@ class TableCopy:
 
     @property
     def is_overloaded(self) -> bool:
-        return self._backlog_rows > _MAX_BACKLOG_ROWS and not self.is_idle and self.waiting_lsn != self._backlog[-1][0]
+        """True if further large commits must wait."""
+        is_long = self._backlog_rows > _MAX_BACKLOG_ROWS or 2 * self._backlog_bytes > _MAX_BACKLOG_BYTES
+        return is_long and not self.is_idle and self.waiting_lsn != self._backlog[-1][0]
+
+    @property
+    def has_many_small_changes(self) -> bool:
+        """True if further small commits must wait too. One or two large commits don't cause that."""
+        return self._small_rows > _MAX_BACKLOG_ROWS or self._backlog_bytes > _MAX_BACKLOG_BYTES
 
     def add_redefinition(self, lsn: int, redefinition: Redefinition) -> None:
         self.last_layout = redefinition.layout
@@ -191,7 +209,11 @@ class TableCopy:
                 count = len(changes)
             for _ in range(count):
                 _, item = self._backlog.popleft()
-                self._backlog_rows -= count_rows(item) if isinstance(item, TableChange) else 0
+                if isinstance(item, TableChange):
+                    size_bytes, small_rows = self._sizes.popleft()
+                    self._backlog_rows -= count_rows(item)
+                    self._backlog_bytes -= size_bytes
+                    self._small_rows -= small_rows
         self._applying = None
         self._start_build()
         self._file.schedule_flush()

@@ -12,6 +12,7 @@ import duckdb
 import pyarrow as pa
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.columnstore.overlay_limits import open_partial_snapshot
 from aurora_mysql.engine.columnstore.snapshot import (
     Overlay,
     Snapshot,
@@ -39,6 +40,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.redo.batch import join_up_to
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.threads import create_on_thread
 
@@ -91,7 +93,9 @@ def _choose_state(
     if tables and tx.keeps_view and not latest:
         return _reading_view(tx, tables, lookups)
     is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
-    return _looking_up_newest(tx, tables, lookups, is_dirty) if lookups else _reading_newest(tx, tables, is_dirty)
+    if lookups or (tables and tx.engine.apply_queue.is_busy):
+        return _looking_up_newest(tx, tables, lookups, is_dirty)
+    return _reading_newest(tx, tables, is_dirty)
 
 
 @asynccontextmanager
@@ -134,18 +138,15 @@ async def _looking_up_newest(
     tx: Transaction, tables: Sequence[Table], lookups: Mapping[int, KeyLookup], is_dirty: bool
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
     """Read both stores at one LSN. Only the tables that DuckDB must serve wait for the applier."""
-    engine, store = tx.engine, tx.engine.column_store
+    engine = tx.engine
     scanned = [table for table in tables if table.id not in lookups]
     in_duckdb = list(scanned)
     while True:
         lsn = engine.visible_lsn
-        with Waiting(tx.ctx, Wait.DUCKDB):
-            await engine.apply_queue.wait(_get_last_lsn(tx, in_duckdb), in_duckdb)
-        begin = partial(open_snapshot, store, 0, (), engine.catalog)
-        snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, store))
+        snapshot = await _open_newest(tx, in_duckdb, lsn)
         try:
             newest_lsn = engine.visible_lsn  # first, so that the next line covers it
-            is_newest = _get_last_lsn(tx, in_duckdb) <= snapshot.base_lsn
+            is_newest = _get_last_lsn(tx, in_duckdb) <= max(snapshot.lsn, snapshot.base_lsn)
             lsn = max(newest_lsn if is_newest else lsn, snapshot.base_lsn)
             for table_id, planned in lookups.items():
                 lookup = await resolve_join(tx, planned, snapshot)
@@ -161,6 +162,24 @@ async def _looking_up_newest(
                 return
         finally:
             engine.read_views.release([snapshot])
+
+
+async def _open_newest(tx: Transaction, tables: Sequence[Table], lsn: int) -> Snapshot:
+    """Return a snapshot that has at least the commits to `tables` up to `lsn`, which must be the collected LSN."""
+    engine = tx.engine
+    queue = engine.apply_queue
+    store = engine.column_store
+    end = partial(end_snapshot, store)
+    if queue.is_busy:  # overlaying a few commits is then much faster than waiting for them
+        pending = join_up_to(list(queue.pending), lsn)
+        begin = partial(open_partial_snapshot, store, lsn, pending, engine.catalog, {table.id for table in tables})
+        snapshot: Snapshot = await create_on_thread(engine.executor, begin, end)
+        if not snapshot.lacking:
+            return snapshot
+        engine.read_views.release([snapshot])
+    with Waiting(tx.ctx, Wait.DUCKDB):
+        await queue.wait(_get_last_lsn(tx, tables), tables)
+    return await create_on_thread(engine.executor, partial(open_snapshot, store, 0, (), engine.catalog), end)
 
 
 @asynccontextmanager

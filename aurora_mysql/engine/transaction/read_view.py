@@ -51,27 +51,11 @@ async def start_snapshot(tx: Transaction) -> None:
 
 
 async def take_view(tx: Transaction) -> int:
-    """Return the LSN of the read view, and open it if necessary.
-
-    A new view waits for bulk changes that DuckDB lacks, because a snapshot overlays what it lacks row by row.
-    """
+    """Return the LSN of the read view, and open it if necessary. This never suspends."""
     if lsn := tx.snapshot_lsn:
         return lsn
-    await wait_for_bulk_changes(tx)
     if not tx.active:
         raise mysql_error(ER.QUERY_INTERRUPTED)
-    return _open_view(tx)
-
-
-async def wait_for_bulk_changes(tx: Transaction) -> None:
-    """Wait until :func:`take_view` can open a view without suspending."""
-    engine = tx.engine
-    while engine.row_store.bulk_lsn > engine.applied_lsn:
-        with Waiting(tx.ctx, Wait.DUCKDB):
-            await engine.apply_queue.wait(engine.row_store.bulk_lsn, ())
-
-
-def _open_view(tx: Transaction) -> int:
     tx.engine.collector.collect()
     lsn = tx.handle.open_view()
     tx.ctx.seen_lsn = max(tx.ctx.seen_lsn, lsn)
@@ -110,14 +94,7 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table], looked_up
     """
     engine = tx.engine
     engine.apply_queue.record_read()
-    lsn = await take_view(tx)
-    if engine.read_views.get_snapshot(tx.id) is None:
-        # Overlaying a delta would slow each scan down.
-        with Waiting(tx.ctx, Wait.DUCKDB):
-            await engine.apply_queue.wait(engine.applied_lsn, [table for table in tables if table.id not in looked_up])
-    snapshot = await engine.read_views.open(tx.id, lsn)
-    if snapshot is None:
-        raise mysql_error(ER.QUERY_INTERRUPTED)
+    snapshot = await _open_with_rows(tx, tables, [table for table in tables if table.id not in looked_up])
     # If DuckDB is ahead of the view, a table may have changed under its earlier id. It is then copied from the reserve,
     # which needs a DuckDB transaction that knows its definition.
     if snapshot.broken or (snapshot.newer_tables and any(_lacks_definition(tx, snapshot, one) for one in tables)):
@@ -130,6 +107,23 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table], looked_up
         elif table.id not in snapshot.sources:
             await _restore(tx, snapshot, table)
     return snapshot
+
+
+async def _open_with_rows(tx: Transaction, tables: Sequence[Table], scanned: Sequence[Table]) -> Snapshot:
+    """Return a snapshot of the read view that lacks no commit of `tables`. Only those commits make it wait."""
+    engine = tx.engine
+    queue = engine.apply_queue
+    lsn = await take_view(tx)
+    if engine.read_views.get_snapshot(tx.id) is None and not queue.is_busy:
+        # Overlaying a delta would slow each scan down.
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await queue.wait(engine.applied_lsn, scanned)
+    while (snapshot := await engine.read_views.open(tx.id, lsn)) is not None:
+        if not (lacking_lsn := snapshot.get_lacking_lsn(tables)):
+            return snapshot
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await queue.wait(lacking_lsn, scanned)
+    raise mysql_error(ER.QUERY_INTERRUPTED)
 
 
 def _lacks_definition(tx: Transaction, snapshot: Snapshot, table: Table) -> bool:

@@ -293,7 +293,7 @@ class Transaction:
                 changes += await collect_history(engine, self.handle)
                 if engine.global_read_lock.is_requested:
                     await engine.global_read_lock.wait_until_unlocked(self.owner, engine.get_metadata_timeout_s(ctx))
-                await engine.backpressure.wait_to_commit(ctx)
+                await engine.backpressure.wait_to_commit(ctx, changes)
                 log = engine.commit_log
                 if engine.write_guard is not None and any(map(self._is_guarded, changes)):
                     engine.write_guard(ctx)

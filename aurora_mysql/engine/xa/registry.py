@@ -151,7 +151,7 @@ class XaRegistry:
             if (encoded := await self._try_encode_inline(transaction, changes, is_replicated)) is None:
                 pieces, shares_locks = await build_pieces(transaction, xid, changes), is_replicated
                 encoded = await _encode_large(transaction, changes, pieces, is_replicated)
-                await self._wait_until_writable(ctx)
+                await self._wait_until_writable(ctx, pieces)
             if len(self._prepared) >= MAX_PREPARED:
                 raise _limit_error(f"{MAX_PREPARED} transactions are prepared already")
         except BaseException:
@@ -208,7 +208,7 @@ class XaRegistry:
             prepared.is_in_flight = True
             try:
                 changes = await self._build_large_end(prepared, commit=commit)
-                await self._wait_until_writable(ctx)
+                await self._wait_until_writable(ctx, changes)
             finally:
                 prepared.is_in_flight = False
         await self._log(ctx, prepared, Commit(changes=[*changes, removal]), is_end=True)
@@ -223,11 +223,11 @@ class XaRegistry:
         async with self._begin_reading() as reading:
             return prepared.select_applicable(await read_pieces(reading, prepared.xid, prepared.piece_count))
 
-    async def _wait_until_writable(self, ctx: ClientSession) -> None:
+    async def _wait_until_writable(self, ctx: ClientSession, changes: Sequence[TableChange] = ()) -> None:
         engine = self._engine
         if not engine.is_writer:
             raise mysql_error(ER.READ_ONLY_MODE)
-        await engine.backpressure.wait_to_commit(ctx)
+        await engine.backpressure.wait_to_commit(ctx, changes)
         owner = engine.locks.create_owner(ctx)
         await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
 

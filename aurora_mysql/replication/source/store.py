@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from aurora_mysql.catalog.duckdb_schema import drop_table_statements
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, CatalogDelta, Table
 from aurora_mysql.engine.client_session import NoSession
+from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.gtid_tags import read_tag_numbers
 from aurora_mysql.engine.transaction.queries import run_query
@@ -76,7 +77,7 @@ class LogStore:
     async def _commit(self, changes: Sequence[TableChange]) -> None:
         """Commit past the global read lock, whose holder may be waiting for the log's position."""
         engine = self._engine
-        await engine.backpressure.wait_for_capacity()
+        await engine.backpressure.wait_for_capacity(for_large=is_large(Commit(changes=changes)))
         lock_holder = engine.begin(NoSession(), isolation="READ-COMMITTED", autocommit=True)
         try:
             await lock_holder.use_table(self._table)

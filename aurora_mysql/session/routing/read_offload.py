@@ -120,7 +120,8 @@ class ReadServer(ConnectionServer):
             async with asyncio.timeout(_CATCH_UP_TIMEOUT_S):
                 while engine.visible_lsn < request.lsn:  # Asking collects the commits, sooner than the timer would.
                     await asyncio.sleep(_CATCH_UP_POLL_S)
-                await engine.apply_queue.wait(request.lsn, ())
+                if not engine.apply_queue.is_busy:  # otherwise the query waits only for its own tables
+                    await engine.apply_queue.wait(request.lsn, ())
         except (TimeoutError, StorageError):
             writer.write(encode_frame(NOT_NOW, None))
             return

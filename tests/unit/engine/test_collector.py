@@ -254,19 +254,19 @@ def test_a_view_that_is_renewed_for_a_draft_gains_no_other_commit(tmp_path, monk
     with_table(tmp_path, work)
 
 
-def test_a_renewed_view_gains_no_commit_while_it_waits_for_a_bulk_change(tmp_path, monkeypatch):
+def test_a_renewed_view_gains_no_commit_while_it_waits_for_duckdb(tmp_path, monkeypatch):
     async def work(w):
         tx = w.engine.begin(NoSession())
         await take_view(tx)
         await w.create(table := replace(ITEMS, id=3, name="drafted"))
         draft = SchemaDraft(w.engine, tx, PrivateCatalog(w.engine))
         draft._drafts[table.id] = table
-        commits = [(ITEMS, [1]), (table, range(BULK_ROWS + 1))]
+        commits = [(table, range(BULK_ROWS + 1)), (ITEMS, [1])]
         wait = w.engine.apply_queue.wait
 
         async def wait_and_commit(*arguments):
             await wait(*arguments)
-            if commits:
+            while commits:
                 changed, keys = commits.pop()
                 Source(w.engine, changed).commit(keys)
                 w.engine.collector.drain()

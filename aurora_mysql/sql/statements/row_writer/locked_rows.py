@@ -23,6 +23,7 @@ from aurora_mysql.engine.transaction.locking import (
     wait_until_applied,
 )
 from aurora_mysql.engine.transaction.queries import query_for_write, query_stream
+from aurora_mysql.engine.transaction.row_reads import get_stored
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, WriteInput, collect_rows, read_batches
 from aurora_mysql.errors import ER, mysql_error
@@ -110,7 +111,9 @@ async def _query_rows(
 async def _is_large_table(table: Table, tx: Transaction) -> bool:
     if table.temporary:
         return False
-    await wait_until_applied(tx, table)  # the size estimate counts only applied rows, and the query waits anyway
+    # The size estimate counts only applied rows. The query waits anyway, unless the applier is busy with other tables.
+    if not tx.engine.apply_queue.is_busy or get_stored(tx, table).bulk_lsn > tx.engine.applied_lsn:
+        await wait_until_applied(tx, table)
     return await tx.engine.table_sizes.rows(table) + len(tx.own_rows(table)) >= BATCH_ROWS
 
 

@@ -83,6 +83,11 @@ def test_processes_are_grouped_by_machine_and_release() -> None:
     ]
 
 
+def make_holding_writer(held_s: float) -> list[dict[str, Any]]:
+    hold = {"session_id": 7, "held_s": held_s}
+    return [{"id": "instance-1", "role": "writer", "state": "available", "checkpoint_hold": hold}]
+
+
 def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
     copies = [{"id": number, "state": "missing" if number <= missing else "ok"} for number in range(1, 7)]
     return {"copies": copies, "usage": {"left_bytes": 1}, "chunk_scrub": {"lost": 0}, **overrides}
@@ -107,6 +112,12 @@ def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
             {"volume": make_volume(archive={"lag_s": 61, "error": "slow"})},
             "degraded",
             "the backup is 61 s behind: slow",
+        ),
+        ({"instances": make_holding_writer(1)}, "ok", None),
+        (
+            {"instances": make_holding_writer(60)},
+            "degraded",
+            "a transaction of session 7 has held back the checkpoints of instance-1 for 60 s",
         ),
         ({"router": {"state": "starting"}}, "degraded", "the router is starting"),
         ({"volume": None}, "degraded", "the writer did not report the state of its storage"),

@@ -232,8 +232,8 @@ def test_the_queue_is_bounded_in_bytes(tmp_path):
         async with queue._apply_lock:
             rows = [(n, "x" * 5000, 0) for n in range(5000)]
             await world.engine.commit_log.commit(Commit(changes=[TableChange(1, rows)]))
-            assert not queue.has_capacity
+            assert not queue.backlog.has_room(for_large=True)
         await queue.wait_for_capacity()
-        assert queue.pending_bytes == 0
+        assert queue.backlog.memory_bytes == 0
 
     with_world(tmp_path, work, memory_limit_bytes=64 << 20)

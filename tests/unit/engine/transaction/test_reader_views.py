@@ -29,8 +29,8 @@ def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, m
             begun: list[Transaction] = []
             wait = reader.apply_queue.wait
 
-            async def wait_and_begin(lsn: int) -> None:
-                await wait(lsn)
+            async def wait_and_begin(lsn: int, *_: object) -> None:
+                await wait(lsn, ())
                 begun.append(reader.begin(w.session(), read_only=True))
                 await start_snapshot(begun[-1])
                 await reader.read_views.pin_before(begun[-1].snapshot_lsn + 1)
@@ -86,8 +86,8 @@ def test_view_that_is_pinned_only_after_later_schema_changes_arrive(
             begun: list[Transaction] = []
             wait = reader.apply_queue.wait
 
-            async def wait_and_begin(lsn: int) -> None:
-                await wait(lsn)
+            async def wait_and_begin(lsn: int, *_: object) -> None:
+                await wait(lsn, ())
                 begun.append(reader.begin(w.session(), read_only=True))
                 await start_snapshot(begun[-1])
 
