@@ -46,6 +46,8 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _FILL_ROWS = 5000
+#: The writer reads the target state's file once, so a larger cache would gain nothing.
+_READ_MEMORY_BYTES = 64 << 20
 _MAX_LOCK_ATTEMPTS = 20
 _LOCK_WAIT_S = 1
 _MAX_ATTEMPTS = 5
@@ -141,6 +143,8 @@ class Backtrack:
         self._data_dir, self._kept_user = data_dir, kept_user
         self._close_sessions = close_sessions
         self._file: RestoredFile | None = None
+        #: The storage names of the tables that `_file` has, or None if it has all.
+        self._file_tables: set[str] | None = None
         self._filled: dict[int, Table] = {}
         self._collected_lsn = 0
         self._directory = engine.directory / "backtrack"
@@ -219,11 +223,18 @@ class Backtrack:
 
     async def _load_target_catalog(self, diff: RedoDiff, target: RestorePoint) -> Catalog:
         if diff.schema_unknown:
-            return (await self._open_target_file(target)).catalog()
+            return (await self._open_target_file(target, None)).catalog()
         return diff.past_catalog(self._engine.catalog)
 
-    async def _open_target_file(self, target: RestorePoint) -> RestoredFile:
-        """Return the target state as a DuckDB file, which a subprocess builds on first use."""
+    async def _open_target_file(self, target: RestorePoint, tables: set[str] | None) -> RestoredFile:
+        """Return the target state as a DuckDB file, which a subprocess builds unless it exists.
+
+        It has the rows of the tables with the storage names `tables`, or for None of all.
+        """
+        has_tables = self._file_tables is None or (tables is not None and tables <= self._file_tables)
+        if self._file is not None and not has_tables:
+            self._file.close()
+            self._file = None
         if self._file is None:
             self.state.phase = "materialising the past"
             await asyncio.to_thread(shutil.rmtree, self._directory, True)
@@ -234,6 +245,8 @@ class Backtrack:
                 *("--medium", self._history.medium.to_json()),
                 *("--cluster-id", self._history.store.cluster_id, "--vdl", str(target.lsn)),
                 *("--until-us", str(target.time_us), "--file", str(path)),
+                *("--memory-bytes", str(self._engine.options.memory_limit_bytes)),
+                *(() if tables is None else ("--tables", *sorted(tables))),
                 stdin=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,
             )
@@ -248,7 +261,8 @@ class Backtrack:
                 raise StorageError(
                     f"failed to build the target state: {stderr.decode(errors='replace').strip()[-500:]}"
                 )
-            self._file = await asyncio.to_thread(RestoredFile, path, key)
+            self._file = await asyncio.to_thread(RestoredFile, path, key, memory_bytes=_READ_MEMORY_BYTES)
+            self._file_tables = tables
         return self._file
 
     # -- restoring missing tables -------------------------------------------------------------------------------
@@ -262,16 +276,15 @@ class Backtrack:
     async def _fill(self, catalog: Catalog, diff: RedoDiff, target: RestorePoint) -> None:
         """Restore what the redo lacks from the target state's file: old row images and whole tables."""
         plan = plan_tables(catalog, self._engine.catalog)
-        if diff.has_unknown_rows(plan):
-            file = await self._open_target_file(target)
-            for table_id in plan.kept:
-                table = diff.tables.get(table_id)
-                if table is not None and table.has_unknown_rows:
-                    definition = catalog.tables_by_id[table_id]
-                    await asyncio.to_thread(table.load_old_rows, partial(file.look_up, definition))
-        for definition in plan.missing:
-            if definition.id not in self._filled:
-                await self._fill_table(definition, await self._open_target_file(target))
+        incomplete = [catalog.tables_by_id[table_id] for table_id in diff.list_unknown(plan)]
+        missing = [definition for definition in plan.missing if definition.id not in self._filled]
+        if not incomplete and not missing:
+            return
+        file = await self._open_target_file(target, {table.storage_name for table in (*incomplete, *missing)})
+        for definition in incomplete:
+            await asyncio.to_thread(diff.tables[definition.id].load_old_rows, partial(file.look_up, definition))
+        for definition in missing:
+            await self._fill_table(definition, file)
 
     async def _fill_table(self, definition: Table, file: RestoredFile) -> None:
         engine = self._engine
@@ -370,7 +383,7 @@ class Backtrack:
         return raised
 
     def _check_filled(self, plan: TablePlan, diff: RedoDiff) -> None:
-        if any(table.id not in self._filled for table in plan.missing) or diff.has_unknown_rows(plan):
+        if any(table.id not in self._filled for table in plan.missing) or diff.list_unknown(plan):
             raise _RetryBacktrack
 
 

@@ -11,16 +11,20 @@ import argparse
 import itertools
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
+from typing import TypeVar
 
 import duckdb
 import msgpack
 import pyarrow as pa
 
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
+from aurora_mysql.backup.table_filter import SkippedRowsError, select_tables
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.core._native import Rows
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.auto_increment import AutoIncrement
@@ -29,7 +33,8 @@ from aurora_mysql.engine.columnstore.backlog import measure_batch
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
-from aurora_mysql.engine.commit_log import is_large
+from aurora_mysql.engine.columnstore.row_widths import VECTOR_ROWS, RowWidths
+from aurora_mysql.engine.columnstore.snapshot import describe
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_all
@@ -39,7 +44,6 @@ from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.catalog_codec import decode_catalog
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, Row
-from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util import system_memory
@@ -52,8 +56,13 @@ from aurora_mysql.util.unused_packages import hide_pandas
 _BATCH_COMMITS = 50_000
 _BATCH_ROWS = 50_000
 _LOOKUP_BATCH_KEYS = 10_000
-#: DuckDB decompresses this many values of a column at once.
-_VECTOR_ROWS = 2048
+#: A checkpoint follows when the rows since the last one, or the memory that it would free, take 1/N of DuckDB's limit.
+_CHECKPOINT_DIVISOR = 2
+#: A restored file is read in batches of about this size. Rows are converted in smaller steps, since their sizes vary.
+_READ_BYTES = 8 << 20
+_STEPS_PER_READ = 16
+
+_Batch = TypeVar("_Batch", pa.RecordBatch, list[Row])
 
 
 def materialise(
@@ -63,9 +72,11 @@ def materialise(
     threads: int,
     memory_bytes: int,
     root: RootKey | None = None,
-    checkpoint_bytes: int = sys.maxsize,
+    storage_names: Collection[str] | None = None,
 ) -> None:
-    """Write `state` to the new file `store_file`, encrypted with `root` if that is given. See :func:`replay`.
+    """Write `state` to the new file `store_file`, encrypted with `root` if that is given.
+
+    With `storage_names`, only those tables are sure to have the right rows.
 
     Raises:
         StorageError: if a chunk or a record can't be read, or the redo can't be applied.
@@ -75,10 +86,12 @@ def materialise(
         store_file, threads=threads, memory_limit_bytes=memory_bytes, bootstrap=bootstrap, root=root
     )
     try:
-        # The file is new, so only the row can be at fault if one is rejected.
-        replay(state, column_store, failed_before=range(sys.maxsize), checkpoint_bytes=checkpoint_bytes)
-    finally:
-        column_store.close()
+        with closing(column_store):
+            # The file is new, so only the row can be at fault if one is rejected.
+            replay(state, column_store, failed_before=range(sys.maxsize), storage_names=storage_names)
+    except SkippedRowsError:
+        store_file.unlink(missing_ok=True)
+        materialise(state, store_file, threads=threads, memory_bytes=memory_bytes, root=root)
 
 
 def replay(
@@ -86,31 +99,27 @@ def replay(
     column_store: ColumnStore,
     *,
     failed_before: range,
-    checkpoint_bytes: int = sys.maxsize,
     formats: Formats | None = None,
+    storage_names: Collection[str] | None = None,
 ) -> None:
     """Apply the redo of `state` to the file of its checkpoint. See `CrashedTables` for `failed_before`.
 
-    A checkpoint needs memory for all rows since the last one, so one follows each `checkpoint_bytes` of rows.
-    Only with `formats` may the result have deltas, which :class:`RestoredFile` can't read.
+    Only with `formats` may the result have deltas, which :class:`RestoredFile` can't read. See :func:`select_tables`
+    for `storage_names`.
     """
     applier = Applier(column_store, failed_before, LARGE_TABLE_ROWS, formats)
     counters = AutoIncrement(column_store.meta("counters"))
-    applied_bytes = 0
-    for batch in _batches(_commits(state, column_store.path.parent)):
+    commits = _commits(state, column_store.path.parent)
+    if storage_names is not None:
+        commits = select_tables(commits, applier.catalog, storage_names)
+    for batch in _batches(commits):
         for commit in batch:
             counters.record_commit(commit)
         applier.apply(batch, counters.encode_if_changed())
-        applied_bytes += sum(map(_measure_commit, batch))
-        if applied_bytes >= checkpoint_bytes:
+        unsaved_bytes = max(applier.unsaved_bytes, applier.reclaimable_bytes)
+        if unsaved_bytes * _CHECKPOINT_DIVISOR >= column_store.memory.normal_bytes:
             applier.checkpoint()
-            applied_bytes = 0
     applier.checkpoint()
-
-
-def _measure_commit(commit: Commit) -> int:
-    """Return the approximate size of a commit's rows. The redo of a large one is compressed."""
-    return sum(map(measure_change, commit.changes)) if is_large(commit) else commit.size_bytes
 
 
 def _commits(state: RestorePoint, directory: Path) -> Iterator[Commit]:
@@ -142,6 +151,7 @@ class RestoredFile:
 
     def __init__(self, path: Path, root: RootKey | None = None, *, memory_bytes: int = 0) -> None:
         self._memory_bytes = memory_bytes
+        self._limit_bytes = 0
         try:
             self._connection = open_read_only(path, root)
             if memory_bytes:
@@ -150,55 +160,82 @@ class RestoredFile:
             raise StorageError(f"failed to open the restored file: {error}") from error
 
     def catalog(self) -> Catalog:
-        rows = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'catalog'").fetchall()
-        return decode_catalog(bytes(rows[0][0])) if rows else Catalog()
+        packed = self._read_meta("catalog")
+        return decode_catalog(packed) if packed else Catalog()
 
     def counters(self) -> dict[int, int]:
         """Return the next AUTO_INCREMENT values, by table id."""
-        rows = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'counters'").fetchall()
-        return msgpack.unpackb(bytes(rows[0][0]), strict_map_key=False) if rows else {}
+        packed = self._read_meta("counters")
+        return msgpack.unpackb(packed, strict_map_key=False) if packed else {}
 
-    def rows(self, table: Table, batch_rows: int) -> Iterator[list[Row]]:
-        """Yield all rows of `table`, given by its definition at that time, in batches.
+    def rows(self, table: Table, batch_rows: int) -> Iterator[Rows]:
+        """Yield all rows of `table`, given by its definition at that time, in batches of up to about `batch_rows`.
 
         Raises:
             StorageError: if the table is marked as crashed, and may therefore lack rows.
         """
-        self._refuse_crashed(table)
-        names = ", ".join(quote(column.name) for column in table.columns)
-        cursor = self._connection.cursor()
-        cursor.execute("USE vol")
-        cursor.execute(f"SELECT {names} FROM main.{table.physical_name}")
-        types = [str(d[1]) for d in cursor.description or ()]
-        while rows := cursor.fetchmany(batch_rows):
-            yield convert_fetched(rows, types)
+
+        def read(query: str, fitting_rows: int) -> Iterator[list[Row]]:
+            with self._connection.cursor() as cursor:
+                cursor.execute("USE vol").execute(query)
+                types = describe(cursor)[1]
+                while rows := cursor.fetchmany(min(fitting_rows // _STEPS_PER_READ + 1, batch_rows)):
+                    yield convert_fetched(rows, types)
+
+        batch: list[Row] = []
+        size_bytes = 0
+        for rows in self._scan(table, [quote(column.name) for column in table.columns], read):
+            batch += rows
+            size_bytes += Rows(rows).size_bytes
+            if len(batch) >= batch_rows or size_bytes >= _READ_BYTES:
+                yield Rows(batch)
+                batch = []
+                size_bytes = 0
+        if batch:
+            yield Rows(batch)
 
     def read_batches(self, table: Table, expressions: Sequence[str]) -> Iterator[pa.RecordBatch]:
-        """Yield the values of DuckDB `expressions` for all rows of `table`. Raises like :meth:`rows`.
+        """Yield the values of DuckDB `expressions` for all rows of `table`. Raises like :meth:`rows`."""
+
+        def read(query: str, fitting_rows: int) -> Iterator[pa.RecordBatch]:
+            with self._connection.sql(query).to_arrow_reader(fitting_rows) as reader:
+                yield from reader
+
+        return self._scan(table, expressions, read)
+
+    def _scan(
+        self, table: Table, expressions: Sequence[str], read: Callable[[str, int], Iterator[_Batch]]
+    ) -> Iterator[_Batch]:
+        """Yield the batches that `read` gets from a query, given the number of rows that fit into one.
 
         If very large values exceed `memory_bytes`, this continues with a higher limit and smaller batches.
         """
         self._refuse_crashed(table)
-        limit_bytes, batch_rows, done_rows = self._memory_bytes, _VECTOR_ROWS, 0
+        row_bytes = RowWidths(self._read_meta("row_widths")).estimate_bytes(table.storage_name, 1)
+        fitting_rows = min(_READ_BYTES // (row_bytes + 1) + 1, VECTOR_ROWS)
+        done_rows = 0
         query = f"SELECT {', '.join(expressions)} FROM main.{table.physical_name}"
         while True:
             try:
                 # With one thread, each scan returns the rows in the same order.
-                with self._connection.sql(f"{query} OFFSET {done_rows}").to_arrow_reader(batch_rows) as reader:
-                    for batch in reader:
-                        done_rows += batch.num_rows
-                        yield batch
+                for batch in read(f"{query} OFFSET {done_rows}", fitting_rows):
+                    done_rows += len(batch)
+                    yield batch
                 break
-            except (duckdb.OutOfMemoryException, OSError) as error:
-                # Arrow's reader turns DuckDB's errors into OSError.
-                if not limit_bytes or "Out of Memory Error" not in str(error):
-                    raise
-            limit_bytes, batch_rows = 2 * limit_bytes, max(batch_rows // 4, 1)
-            if limit_bytes > system_memory.available_bytes() // 3:
-                raise StorageError(f"the values of {table.database}.{table.name} are too large for the free memory")
-            self._limit_memory(limit_bytes)
-        if limit_bytes != self._memory_bytes:
+            except (duckdb.Error, OSError) as error:
+                self._raise_limit(table, error)
+            fitting_rows = max(fitting_rows // 2, 1)
+        if self._limit_bytes != self._memory_bytes:
             self._limit_memory(self._memory_bytes)
+
+    def _raise_limit(self, table: Table, error: Exception) -> None:
+        """Double the memory limit if `error` is a lack of memory, and otherwise raise `error`."""
+        # Arrow's reader turns DuckDB's errors into OSError.
+        if not self._limit_bytes or "Out of Memory Error" not in str(error):
+            raise error
+        if 2 * self._limit_bytes > system_memory.available_bytes() // 3:
+            raise StorageError(f"the values of {table.database}.{table.name} are too large for the free memory")
+        self._limit_memory(2 * self._limit_bytes)
 
     def has_row(self, table: Table, condition: str) -> bool:
         """Return True if a row of `table` meets a DuckDB `condition`."""
@@ -214,11 +251,14 @@ class RestoredFile:
         remaining = iter(keys)
         while batch := list(itertools.islice(remaining, _LOOKUP_BATCH_KEYS)):
             self._connection.register("wanted_keys", layout.keys(batch))
-            yield from fetch_all(
-                self._connection.execute(
-                    f"SELECT {names} FROM main.{table.physical_name} t, wanted_keys k WHERE {match}"
-                )
-            )
+            query = f"SELECT {names} FROM main.{table.physical_name} t, wanted_keys k WHERE {match}"
+            while True:
+                try:
+                    rows = fetch_all(self._connection.execute(query))
+                    break
+                except duckdb.Error as error:
+                    self._raise_limit(table, error)
+            yield from rows
             self._connection.unregister("wanted_keys")
 
     def count_rows(self, table: Table) -> int:
@@ -229,10 +269,15 @@ class RestoredFile:
 
     def _limit_memory(self, limit_bytes: int) -> None:
         self._connection.execute(f"SET memory_limit = '{limit_bytes} bytes'")
+        self._limit_bytes = limit_bytes
+
+    def _read_meta(self, key: str) -> bytes | None:
+        rows = self._connection.execute("SELECT v FROM aurora_meta WHERE k = $1", [key]).fetchall()
+        return bytes(rows[0][0]) if rows else None
 
     def _refuse_crashed(self, table: Table) -> None:
-        marked = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'crashed_tables'").fetchall()
-        if marked and table.id in decode_crashed_ids(bytes(marked[0][0])):
+        marked = self._read_meta("crashed_tables")
+        if marked and table.id in decode_crashed_ids(marked):
             raise StorageError(f"{table.database}.{table.name} is marked as crashed")
 
     def close(self) -> None:
@@ -267,11 +312,19 @@ def main() -> int:
     parser.add_argument("--until-us", type=int, required=True)
     parser.add_argument("--file", type=Path, required=True)
     parser.add_argument("--threads", type=int, default=1)
+    parser.add_argument("--tables", nargs="*", help="the storage names of the tables to replay (default: all)")
     options, history = start_replay_process(parser)
     root = history.store.root
     try:
         with history.at(options.until_us) as state:
-            materialise(state, options.file, threads=options.threads, memory_bytes=options.memory_bytes, root=root)
+            materialise(
+                state,
+                options.file,
+                threads=options.threads,
+                memory_bytes=options.memory_bytes,
+                root=root,
+                storage_names=options.tables,
+            )
     except AuroraError as error:
         print(error if root is None else redact(error), file=sys.stderr)
         return 1

@@ -77,8 +77,9 @@ class RedoDiff:
             max(self.tables.values(), key=lambda one: one.memory_bytes).spill()
             self._memory_bytes = sum(one.memory_bytes for one in self.tables.values())
 
-    def has_unknown_rows(self, plan: TablePlan) -> bool:
-        return any(self.tables[table_id].has_unknown_rows for table_id in plan.kept if table_id in self.tables)
+    def list_unknown(self, plan: TablePlan) -> list[int]:
+        """Return the ids of the kept tables for which the redo lacks some old rows."""
+        return [one for one in plan.kept if one in self.tables and self.tables[one].has_unknown_rows]
 
     def past_catalog(self, present: Catalog) -> Catalog:
         """Return the catalog at the target time. The result is invalid if `schema_unknown` is set."""

@@ -17,6 +17,8 @@ from aurora_mysql.redo.spilled_changes import measure_change
 _PARTITIONS = 256
 #: The memory of a key's tuples and its entry, apart from the values.
 _ENTRY_BYTES = 500
+#: The changes that undo the rows have about this size, because each is loaded whole.
+_CHANGE_BYTES = 4 << 20
 #: Stands for an old row that the redo lacks. Unlike a plain object, it keeps its identity when it is pickled.
 _UNKNOWN: Any = ...
 
@@ -89,8 +91,13 @@ class TableDiff:
                 elif present is None or not is_same_row(present, past):
                     upserts.append(past)
                     changed.append(None if present is None else diff_rows(present, past))
-            if upserts or deletes:
-                yield TableChange(self._keys.table.id, upserts, deletes, RowsBefore(changed, deleted))
+            table_id = self._keys.table.id
+            size_bytes = measure_change(TableChange(table_id, upserts, deletes, RowsBefore(changed, deleted)))
+            rows = max(len(upserts), len(deletes))
+            step = rows * _CHANGE_BYTES // (size_bytes + 1) + 1
+            for start in range(0, rows, step):
+                part = slice(start, start + step)
+                yield TableChange(table_id, upserts[part], deletes[part], RowsBefore(changed[part], deleted[part]))
 
 
 def _merge(images: _Images, later: Iterable[tuple[Key, tuple[Row | None, Row | None]]]) -> None:

@@ -12,6 +12,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from aurora_mysql.cluster.commands.restored_state import verify_state
+from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.snapshots import SourceCluster
 from tests.support.blue_green import Application, get_name, wait_for_status
@@ -132,7 +133,7 @@ def test_a_verification_counts_no_internal_tables(site, tmp_path):
     directory = DataDir(site.data_dir / "manager/clusters" / site.find("shop")["DbClusterResourceId"])
     history = SourceCluster(directory, None, "").open_history()
     with history.at(None) as point:
-        assert verify_state(point, tmp_path, history.key).tables == 2
+        assert verify_state(point, tmp_path, history.key, ClusterConfig()).tables == 2
 
 
 def test_a_difference_an_open_write_and_an_unlogged_change_are_reported(site):

@@ -192,10 +192,11 @@ def test_pyarrow_and_duckdb_read_the_values_of_every_type(exports, tmp_path):
 
 def test_a_long_replay_takes_checkpoints_to_free_its_memory(exports, tmp_path, monkeypatch):
     monkeypatch.setattr(materialise, "_BATCH_COMMITS", 12)
+    monkeypatch.setattr(materialise, "_CHECKPOINT_DIVISOR", 1 << 40)
     history, path = SourceCluster(DataDir(exports.directory), None, "").open_history(), tmp_path / "file.duckdb"
     spy = mock.patch.object(Applier, "checkpoint", autospec=True, side_effect=Applier.checkpoint)
     with history.at(None) as point, spy as checkpoint:
-        materialise.materialise(point, path, threads=1, memory_bytes=256 << 20, root=history.key, checkpoint_bytes=1)
+        materialise.materialise(point, path, threads=1, memory_bytes=256 << 20, root=history.key)
     assert checkpoint.call_count > 1
     with closing(materialise.RestoredFile(path, history.key)) as restored:
         assert restored.count_rows(restored.catalog().tables["shop", "secret"]) == len(PLANTED.texts)

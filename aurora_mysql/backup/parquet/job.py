@@ -49,6 +49,7 @@ class Job:
         work_dir: a directory for the restored file, which the attempt creates and removes.
         export_id: a UUID that all attempts share. An attempt removes the files of the other ones.
         only: the databases and tables to export, or nothing for all.
+        memory_bytes: the limit of the cluster's DuckDB, if it is known.
     """
 
     source: Source
@@ -57,6 +58,7 @@ class Job:
     export_id: str
     attempt: int = 1
     only: tuple[str, ...] = ()
+    memory_bytes: int = 1 << 30
 
     def to_line(self) -> bytes:
         return json.dumps(asdict(self)).encode() + b"\n"

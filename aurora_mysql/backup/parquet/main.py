@@ -27,6 +27,8 @@ from aurora_mysql.storage.object_client.client import use_long_retries
 from aurora_mysql.storage.object_client.failures import BucketError
 from aurora_mysql.util.redaction import redact, redacted_traceback
 
+#: An export runs beside the instances, and takes no more than this even if they may.
+_REPLAY_MEMORY_BYTES = 256 << 20
 _READ_MEMORY_BYTES = 128 << 20
 _REPORT_INTERVAL_S = 0.1
 _MAX_FAILURE_CHARS = 2000
@@ -57,10 +59,10 @@ def _export(job: Job, root: RootKey | None, reporter: _Reporter) -> Report:
     exporter.prepare_folder()
     path.parent.mkdir(parents=True)
     try:
-        time_us = restore_source(job.source, path, root)
+        time_us = restore_source(job.source, path, root, min(job.memory_bytes, _REPLAY_MEMORY_BYTES))
     except StorageError as error:  # the copies on other machines may be restarting
         return _describe_failure(error, root, is_transient=True)
-    with closing(RestoredFile(path, root, memory_bytes=_READ_MEMORY_BYTES)) as restored:
+    with closing(RestoredFile(path, root, memory_bytes=min(job.memory_bytes, _READ_MEMORY_BYTES))) as restored:
         return exporter.write_tables(restored, time_us)
 
 

@@ -16,12 +16,11 @@ from aurora_mysql.errors import ConfigError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.codec import codec_for
 
-_MEMORY_BYTES, _CHECKPOINT_BYTES = 256 << 20, 64 << 20
 #: Running clusters may share the disk, so the restored file must leave this much of it free.
 _SPARE_DISK_BYTES = 256 << 20
 
 
-def restore_source(source: Source, path: Path, root: RootKey | None) -> int:
+def restore_source(source: Source, path: Path, root: RootKey | None, memory_bytes: int) -> int:
     """Write the file `path`, and return the time of its last commit.
 
     Raises:
@@ -32,7 +31,7 @@ def restore_source(source: Source, path: Path, root: RootKey | None) -> int:
         needed_bytes = point.base.size_bytes + point.base.redo_bytes + _SPARE_DISK_BYTES
         if shutil.disk_usage(path.parent).free < needed_bytes:
             raise ConfigError(f"{path.parent.parent} needs {needed_bytes >> 20} MiB free for a temporary copy")
-        materialise(point, path, threads=1, memory_bytes=_MEMORY_BYTES, root=root, checkpoint_bytes=_CHECKPOINT_BYTES)
+        materialise(point, path, threads=1, memory_bytes=memory_bytes, root=root)
         return point.time_us
 
 

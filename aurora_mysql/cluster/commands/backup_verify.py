@@ -92,7 +92,7 @@ class BackupVerifyCommand:
         findings = _Findings()
         if options.source is not None:
             backend = to_backend(options.source, options)
-            _check_bucket(backend, options.source_key, options, findings)
+            _check_bucket(backend, options.source_key, options, self._load_any_config(options), findings)
         else:
             backend = self._check_cluster(options, findings)
         elapsed_s = round(time.monotonic() - began_s, 1)
@@ -111,6 +111,14 @@ class BackupVerifyCommand:
             print(f"the backup in {backend.url} {_VERDICTS[findings.verdict]}; took {elapsed_s} s")
         return 1 if findings.problems else 0
 
+    def _load_any_config(self, options: argparse.Namespace) -> ClusterConfig:
+        """Return the configuration, or else the defaults, because `--from` needs no cluster on this machine."""
+        try:
+            return self._load_config(options)
+        except ConfigError as error:
+            print(f"aurora-mysql: warning: the default memory limit applies: {error}", file=sys.stderr)
+            return ClusterConfig()
+
     def _check_cluster(self, options: argparse.Namespace, findings: _Findings) -> ChunkBackend:
         """Check the cluster's own bucket, add what the cluster knows about it, and return that bucket."""
         if has_bucket_options(options):
@@ -123,7 +131,8 @@ class BackupVerifyCommand:
         history = BackupHistory(directory.root, state.cluster_id, None, backend)
         if (summary := history.store.record.read_summary()) and summary.conflict:
             findings.add("damaged", f"nothing is backed up, because {summary.conflict}")
-        _check_bucket(backend, options.source_key or config.encryption_key or config.chunk_store_key, options, findings)
+        moved_key = options.source_key or config.encryption_key or config.chunk_store_key
+        _check_bucket(backend, moved_key, options, config, findings)
         try:
             findings.add("incomplete", *_list_lag_problems(directory, config, history))
         except (AuroraError, OSError) as error:  # the command must also work when the cluster is broken
@@ -145,7 +154,9 @@ def _list_lag_problems(directory: DataDir, config: ClusterConfig, history: Backu
     return list_archive_problems(volume.get("archive"))
 
 
-def _check_bucket(backend: ChunkBackend, moved_key: str, options: argparse.Namespace, findings: _Findings) -> None:
+def _check_bucket(
+    backend: ChunkBackend, moved_key: str, options: argparse.Namespace, config: ClusterConfig, findings: _Findings
+) -> None:
     is_latest = options.to is None or options.to.strip().lower() == "now"
     until_us = None if is_latest else parse_instant(options.to, time.time_ns() // 1000)
     with _make_directory(options.temp_dir) as temporary, _remove_on_signal(temporary):
@@ -166,7 +177,7 @@ def _check_bucket(backend: ChunkBackend, moved_key: str, options: argparse.Names
         for name in (first, *(name for name in snapshots if options.all_snapshots and name != first)):
             label = f"snapshot {name}" if name else "the last commit" if is_latest else f"the time {options.to}"
             try:
-                state = _restore(source, name, until_us, Path(temporary))
+                state = _restore(source, name, until_us, Path(temporary), config)
             except TimeNotRetainedError:
                 raise
             except StorageError as error:
@@ -181,10 +192,13 @@ def _check_bucket(backend: ChunkBackend, moved_key: str, options: argparse.Names
                 print(f"{label}: restored to {state['time']}; {counts}", flush=True)
 
 
-def _restore(source: BucketSource, snapshot: str | None, until_us: int | None, parent: Path) -> _Restored:
+def _restore(
+    source: BucketSource, snapshot: str | None, until_us: int | None, parent: Path, config: ClusterConfig
+) -> _Restored:
     opened = source.open(snapshot, until_us)
     with _make_directory(parent) as directory:
-        state = importlib.import_module(_VERIFICATION_MODULE).verify_state(opened.point, Path(directory), opened.root)
+        verification = importlib.import_module(_VERIFICATION_MODULE)
+        state = verification.verify_state(opened.point, Path(directory), opened.root, config)
     reached = format_instant(state.time_us)
     return {"snapshot": snapshot, "lsn": state.lsn, "time": reached, "tables": state.tables, "rows": state.rows}
 

@@ -45,7 +45,9 @@ class ParquetCommand:
         source, root = self._open_cluster(options) if options.name is None else self._open_snapshot(options, config)
         work_dir = (options.temp_dir or Path(tempfile.gettempdir())).absolute() / f"aurora-export-{export_id}"
         print("checking the destination, and then restoring a temporary copy", file=sys.stderr, flush=True)
-        job = Job(source, target, str(work_dir), export_id, only=tuple(options.only))
+        job = Job(
+            source, target, str(work_dir), export_id, only=tuple(options.only), memory_bytes=config.memory_limit_bytes
+        )
         try:
             report = asyncio.run(_run_with_progress(job, root))
         except KeyboardInterrupt:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -12,12 +11,11 @@ from aurora_mysql.backup.history import RestorePoint
 from aurora_mysql.backup.materialise import RestoredFile, materialise
 from aurora_mysql.backup.redo_diff import SCRATCH_DATABASE
 from aurora_mysql.catalog.model import INTERNAL_DATABASE
+from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
 from aurora_mysql.util.redaction import redact
 from replicas.proof import prove_file
-
-_MEMORY_BYTES = 1 << 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,15 +28,18 @@ class VerifiedState:
     rows: int
 
 
-def verify_state(point: RestorePoint, directory: Path, root: RootKey | None) -> VerifiedState:
-    """Restore `point` into a file in the empty `directory`, and read every table. Raises StorageError."""
+def verify_state(point: RestorePoint, directory: Path, root: RootKey | None, config: ClusterConfig) -> VerifiedState:
+    """Restore `point` into a file in the empty `directory`, and read every table.
+
+    DuckDB gets the memory and the threads that it has in an instance with `config`. Raises StorageError.
+    """
     path = directory / "restored.duckdb"
     try:
-        materialise(point, path, threads=os.cpu_count() or 1, memory_bytes=_MEMORY_BYTES, root=root)
+        materialise(point, path, threads=config.duckdb_threads, memory_bytes=config.memory_limit_bytes, root=root)
         if not point.lsn:
             raise StorageError("the bucket has no commit")
         prove_file(path, root, point.lsn, 0)
-        restored = RestoredFile(path, root)
+        restored = RestoredFile(path, root, memory_bytes=config.memory_limit_bytes)
         try:
             rows = {key: restored.count_rows(table) for key, table in restored.catalog().tables.items()}
         finally:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,9 @@ import pytest
 
 from aurora_mysql.backup.backtrack import Backtrack, BacktrackState
 from aurora_mysql.backup.history import BackupHistory
+from aurora_mysql.backup.materialise import RestoredFile, materialise
 from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.row_reads import read_row
@@ -174,6 +177,26 @@ def test_backtrack_undoes_schema_changes(tmp_path: Path, what: str) -> None:
             )
 
     with_nodes(tmp_path, and_there)
+
+
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_a_replay_skips_other_tables_unless_a_schema_change_reads_them(tmp_path: Path, is_copied: bool) -> None:
+    async def work(writer: Node, reader: Node) -> None:
+        engine, other = writer.engine, replace(TABLE, id=2, name="other")
+        await writer.insert(1, 2, 3)
+        statements = create_table_statements(other) + ["INSERT INTO vol.main.t2 SELECT * FROM vol.main.t1"] * is_copied
+        await engine.schema.commit(CTX, CatalogDelta(tables={("d", "other"): other}, next_table_id=3), statements)
+        rows = [(number, "x" * 100_000) for number in range(10, 210)]
+        await engine.commit_log.commit(Commit(changes=[TableChange(other.id, rows)]))
+        with BackupHistory(tmp_path, CLUSTER_ID, engine.visible_lsn).at(instant_us()) as state:
+            materialise(state, tmp_path / "past", threads=1, memory_bytes=256 << 20, storage_names=["t2"])
+        with closing(RestoredFile(tmp_path / "past", memory_bytes=16 << 20)) as file:
+            assert file.count_rows(TABLE) == 3 * is_copied
+            batches = list(file.rows(other, 5000))
+        assert sum(map(len, batches)) == 200 + 3 * is_copied
+        assert max(batch.size_bytes for batch in batches) < 10 << 20
+
+    with_nodes(tmp_path, work)
 
 
 def _table_with_new_id(node: Node) -> Any:
