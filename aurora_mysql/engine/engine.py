@@ -259,7 +259,7 @@ class Engine:
 
     def _publish(self) -> None:
         """Show the visible state to the core's threads."""
-        self.native.core.publish(self.collector.lsn, True, self._log is not None, self.write_guard is not None)
+        self.native.core.publish(self.collector.lsn, self._log is not None, self.write_guard is not None)
 
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)

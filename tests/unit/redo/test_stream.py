@@ -124,7 +124,7 @@ def test_synced_follows_every_visible_commit_and_reports_table_locks():
 
     async def test():
         peer = await writer.connect()
-        writer.core.publish(6, True, True, False)
+        writer.core.publish(6, True, False)
         peer.send(SYNC)
         peer.send(frames.PRESSURE, 0.75)
         await until(lambda: writer.sender.get_pressure() == 0.75)

@@ -11,7 +11,7 @@ def start_writer(directory, lsn):
     core = Core(Counters(), 1)
     mark = CommitMark(directory, core)
     asyncio.run(mark.replace(0))
-    core.publish(lsn, True, True, False)
+    core.publish(lsn, True, False)
     return core, mark
 
 
@@ -24,7 +24,7 @@ def test_a_mark_is_valid_only_while_its_writer_may_serve(tmp_path):
     for invalidate, restore in (
         (lambda: writer.set_table_locks(True), lambda: writer.set_table_locks(False)),
         (lambda: writer.set_deadline(time.monotonic()), lambda: writer.set_deadline(time.monotonic() + 600)),
-        (lambda: writer.publish(5, True, False, False), lambda: writer.publish(5, True, True, False)),
+        (lambda: writer.publish(5, False, False), lambda: writer.publish(5, True, False)),
     ):
         invalidate()
         assert reader.find_newest_lsn() is None

@@ -144,7 +144,7 @@ impl<'a> Execution<'a, '_> {
         let paused = self.state.paused_union.take().filter(|it| std::ptr::eq(it.cursor.search, search));
         // As in InnoDB, the view opens only now, and so has the commits for which earlier searches have waited.
         let reads_view = lock.reads_view && !self.state.choices.is_dry_run();
-        let view_lsn = if reads_view { context.open_lasting_view()? } else { None };
+        let view_lsn = if reads_view { context.open_lasting_view() } else { None };
         if !is_skipped && !search.inverted.is_empty() {
             let snapshot = self.get_snapshot_at(number, view_lsn)?;
             let newest = self.state.snapshots[number].replace(snapshot);

@@ -50,11 +50,10 @@ impl Core {
         self.0.workers.stop();
     }
 
-    fn publish(&self, collected_lsn: Lsn, allows_views: bool, is_writer: bool, is_write_guarded: bool) {
+    fn publish(&self, collected_lsn: Lsn, is_writer: bool, is_write_guarded: bool) {
         let mut state = self.0.shared.latch();
         state.collected_lsn = state.collected_lsn.max(collected_lsn);
         state.visible_lsn = state.visible_lsn.max(collected_lsn);
-        state.allows_views = allows_views;
         (state.is_writer, state.is_write_guarded) = (is_writer, is_write_guarded);
         drop(state);
         self.0.announce();

@@ -239,7 +239,7 @@ impl<'a> Context<'a> {
             self.open(&mut transaction, &mut state, table)?
         };
         if transaction.holds_view || (!self.options.is_autocommit && self.options.isolation.locks_gaps()) {
-            snapshot.lsn = self.open_view(&mut transaction, &mut state)?;
+            snapshot.lsn = self.open_view(&mut transaction, &mut state);
         }
         snapshot.lsn = self.read_lsn.get().unwrap_or(snapshot.lsn);
         self.read_lsn.set(Some(snapshot.lsn));
@@ -247,15 +247,14 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the LSN of the read view that lasts for the whole transaction, if it keeps one. The first call opens it.
-    pub fn open_lasting_view(&self) -> Attempt<Option<Lsn>> {
+    pub fn open_lasting_view(&self) -> Option<Lsn> {
         let keeps_view = !self.options.is_autocommit && self.options.isolation.locks_gaps();
-        keeps_view.then(|| self.open_view(&mut self.transaction(), &mut self.shared.latch())).transpose()
+        keeps_view.then(|| self.open_view(&mut self.transaction(), &mut self.shared.latch()))
     }
 
-    fn open_view(&self, transaction: &mut Transaction, state: &mut State) -> Attempt<Lsn> {
-        require(state.allows_views || transaction.view_lsn.is_some(), Declined::InstanceState)?;
+    fn open_view(&self, transaction: &mut Transaction, state: &mut State) -> Lsn {
         transaction.statement.has_opened_view |= self.caller.is_some() && transaction.view_lsn.is_none();
-        Ok(transaction.open_view(state, state.visible_lsn))
+        transaction.open_view(state, state.visible_lsn)
     }
 
     /// Returns the rows that a plain read of `tables` overlays on the committed ones, unless they are only its own.

@@ -28,8 +28,6 @@ pub struct State {
     pub visible_lsn: Lsn,
     /// Python's state has the commits up to here, and Python may read at this LSN without a read view.
     pub collected_lsn: Lsn,
-    /// False while DuckDB lacks a bulk change, because DuckDB could then not serve a new read view.
-    pub allows_views: bool,
     pub is_writer: bool,
     /// `read_only` or a similar guard is on, whose exceptions only Python knows.
     pub is_write_guarded: bool,
