@@ -11,11 +11,11 @@ import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import duckdb
 
-from aurora_mysql.engine.columnstore.backlog import measure_commit
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
 from aurora_mysql.engine.engine import Engine
@@ -23,8 +23,8 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
 from aurora_mysql.errors import AuroraError, StorageError, UnappliableError
-from aurora_mysql.redo.codec import CommitAssembler, archived_commits
-from aurora_mysql.redo.record import Commit
+from aurora_mysql.redo.archive import unarchive
+from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER, BlockFile, is_reusable
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
 from aurora_mysql.storage.cache.worker import CacheWorker, hydrate
@@ -34,12 +34,12 @@ from aurora_mysql.util import path_checks
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import IN_PROGRESS_MARKER
 from replicas.rebuild import ReadRedo, RebuildCheck, verify_chunks
+from replicas.replay import install_batch, read_batch
 from replicas.unusable import UNUSABLE, UnusableMark, read_mark
 
 log = logging.getLogger(__name__)
 
 FILE_NAME = "materialisation.duckdb"
-_BATCH_COMMITS, _BATCH_BYTES = 500, 16 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,9 +113,9 @@ async def open_engine(
             )
             _divide_disk_cache(engine)
             if source.checkpoint is not None and source.checkpoint.redo:
-                await _ingest(engine, archived_commits(checkpoints.read_redo(source.checkpoint), directory))
+                await _ingest(engine, unarchive(checkpoints.read_redo(source.checkpoint)))
             if (source.is_fallback or not source.is_own) and engine.visible_lsn < first_lsn - 1:
-                await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1, directory))
+                await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1))
             if engine.visible_lsn >= first_lsn - 1:
                 return engine
             log.warning("the %s ends at LSN %d, the log begins at %d", source, engine.visible_lsn, first_lsn)
@@ -239,27 +239,20 @@ def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore,
     log.info("hydrating the checkpoint at LSN %d, %d bytes", checkpoint.lsn, checkpoint.size_bytes)
 
 
-def _read_until(records: Iterable[Record], lsn: int, directory: Path) -> Iterator[Commit]:
-    """Yield the commits up to the first that reaches `lsn`."""
-    for commit in filter(None, map(CommitAssembler(directory).feed, records)):
-        yield commit
-        if commit.lsn >= lsn:
+def _read_until(records: Iterable[Record], lsn: int) -> Iterator[Record]:
+    """Yield the records up to the end of the first commit that reaches `lsn`."""
+    for record in records:
+        yield record
+        if record.cpl and record.lsn >= lsn:
             return
 
 
-async def _ingest(engine: Engine, commits: Iterator[Commit]) -> None:
-    while batch := await asyncio.to_thread(_next_batch, commits):
-        await engine.ingest(batch, batch[-1].lsn)
+async def _ingest(engine: Engine, records: Iterator[Record]) -> None:
+    assembler = CommitAssembler(engine.directory)
+    while (first := await asyncio.to_thread(next, records, None)) is not None:
+        batch, last_lsn = await asyncio.to_thread(read_batch, assembler, itertools.chain([first], records), first.lsn)
+        await install_batch(engine, batch, partial(engine.ingest, vdl=last_lsn))
     log.info("replayed the archived redo to LSN %d", engine.visible_lsn)
-
-
-def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
-    batch, size_bytes = [], 0
-    for commit in itertools.islice(commits, _BATCH_COMMITS):
-        batch.append(commit)
-        if (size_bytes := size_bytes + measure_commit(commit)) >= _BATCH_BYTES:
-            break
-    return batch
 
 
 def _discard(directory: Path, *, keeps_row_store: bool) -> None:

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn, Protocol
 
 from aurora_mysql.core._native import LagMeter, RedoReceiver
-from aurora_mysql.engine.columnstore.backlog import measure_commit
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.throttle import MIN_PRESSURE
 from aurora_mysql.errors import AuroraError, QuorumLostError, StorageError
@@ -43,14 +42,13 @@ from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.storage.remote.methods import RecordFields
 from replicas.prepared_indexes import apply_prepared_indexes, set_prepared_indexes
+from replicas.replay import install_batch, read_batch
 from replicas.stream_link import StreamLink
 from replicas.topology import TopologyRow
 from replicas.writer_sync import WriterSync
 
 log = logging.getLogger(__name__)
 
-_BATCH_COMMITS = 500
-_BATCH_BYTES = 16 << 20
 _IDLE_TIMEOUT_S = 2.0
 _FIRST_WAIT_S, _MAX_WAIT_S = 0.02, 0.5
 _LOG_INTERVAL_S = 10.0
@@ -183,14 +181,13 @@ class Receiver:
         next_lsn = self._engine.visible_lsn + 1
         records = self._read_records(next_lsn, to_lsn)
         while next_lsn <= to_lsn:
-            commits, last_lsn = await asyncio.to_thread(self._read, assembler, records, next_lsn)
+            batch, last_lsn = await asyncio.to_thread(read_batch, assembler, records, next_lsn)
             if last_lsn < next_lsn:
                 first_lsn = await asyncio.to_thread(self._volume.first_lsn)
                 if first_lsn > next_lsn:
                     raise RedoUnavailableError(f"the log begins at {first_lsn}, record {next_lsn} is needed")
                 raise StorageError(f"the volume has no record {next_lsn} (its VDL is {to_lsn})")
-            if commits:
-                await self._ingest(commits, to_lsn)
+            await install_batch(self._engine, batch, lambda commits: self._ingest(commits, to_lsn))
             next_lsn = last_lsn + 1
         if assembler.partial:
             raise StorageError(f"record {to_lsn} is a VDL but does not end a commit")
@@ -203,25 +200,6 @@ class Receiver:
             for record in self._volume.read(from_lsn, to_lsn):
                 from_lsn = record.lsn + 1
                 yield record
-
-    def _read(self, assembler: CommitAssembler, records: Iterator[Record], from_lsn: int) -> tuple[list[Commit], int]:
-        """Return a bounded batch of commits starting at `from_lsn`, and the last LSN read."""
-        commits: list[Commit] = []
-        last_lsn, size = from_lsn - 1, 0
-        for record in records:
-            if record.lsn != last_lsn + 1:
-                if record.lsn > from_lsn and last_lsn < from_lsn:
-                    break  # the log begins later, which the caller detects
-                raise StorageError(f"the volume skips from record {last_lsn} to {record.lsn}")
-            last_lsn = record.lsn
-            size += len(record.payload)
-            commit = assembler.feed(record)
-            if commit is not None:
-                commits.append(commit)
-                size += measure_commit(commit)
-            if len(commits) >= _BATCH_COMMITS or size >= _BATCH_BYTES:
-                break
-        return commits, last_lsn
 
     async def _ingest(self, commits: Sequence[Commit], vdl: int) -> None:
         """Ingest commits, shielded from cancellation: an unfinished schema change would otherwise be applied twice."""

@@ -8,7 +8,7 @@ The native core encodes and decodes the rows.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgpack
@@ -16,7 +16,6 @@ import zstandard
 
 from aurora_mysql.core._native import decode_changes
 from aurora_mysql.errors import CorruptRecordError, StorageError, VolumeFormatError
-from aurora_mysql.redo.archive import unarchive
 from aurora_mysql.redo.catalog_codec import decode_delta, encode_delta
 from aurora_mysql.redo.change_codec import build_change
 from aurora_mysql.redo.header import (
@@ -257,12 +256,3 @@ class CommitAssembler:
             if isinstance(error, OSError) and error.errno:  # Arrow reports damage as an OSError without a number
                 raise StorageError(f"there is no room for the commit of record {record.lsn}: {error}") from error
             raise CorruptRecordError(f"malformed redo record: {error}") from error
-
-
-def archived_commits(chunks: Iterable[bytes], directory: Path | None = None) -> Iterator[Commit]:
-    """Yield the commits of an archive. Raises like :func:`unarchive`. `directory` is for :class:`CommitAssembler`."""
-    assembler = CommitAssembler(directory)
-    for record in unarchive(chunks):
-        commit = assembler.feed(record)
-        if commit is not None:
-            yield commit

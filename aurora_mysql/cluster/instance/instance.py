@@ -289,6 +289,7 @@ class Instance:
             if self._read_server is not None:
                 await self._read_server.stop()
             if context.started_engine is not None:
+                await self._role_changes.wait_for_successor()
                 await context.started_engine.checkpoint_for_shutdown()
             await self._role_changes.release_writer_role(finish_backup=True)
             if context.started_engine is not None:

@@ -15,13 +15,14 @@ from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
 from aurora_mysql.cluster.process.instance_rpc import DemotionResult
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.errors import ER, AuroraError, FencedError, mysql_error
+from aurora_mysql.errors import ER, AuroraError, FencedError, StorageError, mysql_error
 from aurora_mysql.sql.executor.event_scheduler import EventScheduler
 
 log = logging.getLogger(__name__)
 
 #: The writer may serve this long between two liveness checks. No hung writer is replaced sooner.
 WRITER_CHECK_INTERVAL_S = 0.2
+_SUCCESSOR_WAIT_S, _SUCCESSOR_POLL_S = 3.0, 0.05
 
 
 class RoleChanges:
@@ -42,6 +43,7 @@ class RoleChanges:
         self._instance, self._role, self._routing, self._access = instance, role, routing, access
         self._stopping = stopping
         self._confirmed_until_s = math.inf
+        self._has_stepped_down = False
         self.scheduler: EventScheduler | None = None
 
     def require_term(self) -> WriterTerm:
@@ -101,8 +103,24 @@ class RoleChanges:
         await asyncio.gather(self._instance.server.drain(timeout_s), *events)
         self._instance.server.close_sessions(None, mysql_error(ER.SERVER_SHUTDOWN))
         await self.release_writer_role()
+        self._has_stepped_down = True
         self._stopping.set()
         return {"epoch": epoch, "lsn": self._instance.engine.visible_lsn}
+
+    async def wait_for_successor(self) -> None:
+        """After :meth:`demote`, wait briefly until the next writer has opened the volume.
+
+        Clients wait for its syncs, which this instance's last save and checkpoint would delay on a shared disk.
+        """
+        if not self._has_stepped_down:
+            return
+        reader, lsn = self._instance.volume_reader, self._instance.engine.visible_lsn
+        try:
+            async with asyncio.timeout(_SUCCESSOR_WAIT_S):
+                while max(await asyncio.to_thread(reader.list_epoch_starts), default=0) <= lsn:
+                    await asyncio.sleep(_SUCCESSOR_POLL_S)
+        except (StorageError, OSError) as error:  # a timeout is an OSError
+            log.info("stopping before the next writer has opened the volume (%s)", type(error).__name__)
 
     async def release_writer_role(self, *, finish_backup: bool = False) -> None:
         """Give up the writer role: reject new commits, resolve those in flight, and close the volume."""

@@ -1,7 +1,8 @@
-"""Has the kernel cache the store's whole file when statements often wait for single pages, and the file fits in memory.
+"""Has the kernel cache the store's whole file, if that fits in memory.
 
 Reading pages in order is many times cheaper than reading them one by one, so an instance with a cold cache recovers in
-seconds. A pass starts only after single reads have cost about as much as the pass will.
+seconds. A pass starts when a saved file is opened, since the kernel may have evicted the very pages that the previous
+process kept in its own cache. Otherwise it starts only after single reads have cost about as much as the pass will.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Generator
+from contextlib import suppress
 
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.workers import Workers
@@ -31,9 +33,12 @@ _PAUSE_FACTOR = 10
 async def read_ahead_regularly(file: StoreFile, workers: Workers) -> None:
     waits: deque[int] = deque([0], _CHECKS)
     while True:
-        await asyncio.sleep(_CHECK_INTERVAL_S)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_CHECK_INTERVAL_S):
+                await file.has_opened.wait()
         waits.append(0 if file.store is None else file.store.disk_waits)
-        is_due = 0 < file.size_bytes <= (waits[-1] - min(waits)) * _BYTES_PER_WAIT
+        is_due = file.has_opened.is_set() or 0 < file.size_bytes <= (waits[-1] - min(waits)) * _BYTES_PER_WAIT
+        file.has_opened.clear()
         if is_due and _MEMORY_DIVISOR * file.size_bytes <= available_bytes():
             began_s = time.monotonic()
             try:

@@ -79,6 +79,8 @@ class StoreFile:
         self.position = 0, 0
         #: The position at which the file's last save began, or None if it has no saved state.
         self.saved_position: tuple[int, int] | None = None
+        #: Set when a saved file is opened, until read_ahead.py has noticed that.
+        self.has_opened = asyncio.Event()
         #: The file's last size limit, and the setting or the resource that has set it.
         self.limit_bytes = 0
         self.limit_name = ""
@@ -205,6 +207,7 @@ class StoreFile:
             self.store, self._is_in_memory = store, False
             self.saved_position = store.get_position()
         store.advance(*self.position)
+        self.has_opened.set()
 
     def _open(self, file: IO[bytes], *, is_in_memory: bool) -> Store:
         cache_bytes = self._options.row_store_bytes * (1 if is_in_memory else 3) // 4

@@ -8,7 +8,7 @@ import pytest
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.archive import archive, unarchive
-from aurora_mysql.redo.codec import archived_commits, encode_commit
+from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.header import peek_commit_time
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.storage.quorum.layout import Record
@@ -31,7 +31,8 @@ def test_records_round_trip(piece_bytes: int) -> None:
     pieces = list(archive(given, 7, piece_bytes))
     assert all(len(piece) == piece_bytes for piece in pieces[:-1])
     assert list(unarchive(pieces)) == given
-    assert [commit.lsn for commit in archived_commits(pieces)] == [r.lsn for r in given if r.cpl]
+    commits = filter(None, map(CommitAssembler().feed, unarchive(pieces)))
+    assert [commit.lsn for commit in commits] == [r.lsn for r in given if r.cpl]
 
 
 def test_commit_times_are_read_from_records() -> None:

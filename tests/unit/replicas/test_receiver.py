@@ -109,6 +109,23 @@ def test_a_reader_that_joins_late_catches_up_from_the_volume(tmp_path: Path) -> 
     run(work)
 
 
+def test_the_core_installs_the_small_commits_of_a_replay(tmp_path: Path) -> None:
+    async def work() -> None:
+        writer, reader = await start_writer_and_reader(tmp_path)
+        for key in range(2, 30):
+            await writer.insert(key)
+        late, ingested = await Node(tmp_path, "instance-3").open(), []
+        ingest = late.engine._ingest
+        late.engine._ingest = lambda commit, vdl: ingested.append(commit) or ingest(commit, vdl)
+        await late.receiver.catch_up(writer.engine.visible_lsn)
+        assert await late.ids() == list(range(1, 30)) and late.engine.catalog == writer.engine.catalog
+        assert ingested and all(commit.schema is not None for commit in ingested)
+        for node in (late, reader, writer):
+            await node.crash()
+
+    run(work)
+
+
 def test_multi_part_commit_becomes_visible_atomically(tmp_path: Path) -> None:
     async def work() -> None:
         writer, reader = await start_writer_and_reader(tmp_path, frame_bytes=2000)

@@ -156,6 +156,7 @@ def test_many_waits_make_the_kernel_cache_a_file_that_fits_in_memory(cold, monke
         async def run_steps(steps):
             list(steps)
 
+        file.has_opened = asyncio.Event()  # each case has its own event loop
         task = asyncio.create_task(read_ahead.read_ahead_regularly(file, Mock(run_steps=run_steps)))
         assert await asyncio.to_thread(asked.wait, 30)
         task.cancel()
