@@ -185,6 +185,7 @@ async def copy_store(row_store: RowStore, peer: Peer, token: str, own_id: str) -
     path, channel = row_store.file.incoming_path, _Channel(socket.socket())
     # The gateways of every release pass on a link with these fields.
     route = {"token": token, "to": "reader", "machine": peer.machine, "instance": peer.id, "link": LINK}
+    row_store.file.requested_position = row_store.file.position
     try:
         await asyncio.to_thread(row_store.file.check_room, 0, 0)
         await channel.connect(peer.port)

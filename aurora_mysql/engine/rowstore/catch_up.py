@@ -73,7 +73,7 @@ class CatchUp:
     ) -> None:
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
         self._file, self._failed_reads = file, 0
-        self._is_proved = position == (saved.lsn, saved.commit_time_us)
+        self._is_proved = (saved.lsn, saved.commit_time_us) in (position, file.requested_position)
         self._tables: dict[int, _Behind] = {}
         for one in saved.tables:
             copy = TableCopy(file, workers, saved.store, one.native, one.layout, one.rows)

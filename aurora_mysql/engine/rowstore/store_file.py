@@ -77,6 +77,8 @@ class StoreFile:
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = 0, 0
+        #: The position when a peer's file was last requested. The volume of a new cluster lacks that commit's redo.
+        self.requested_position: tuple[int, int] | None = None
         #: The position at which the file's last save began, or None if it has no saved state.
         self.saved_position: tuple[int, int] | None = None
         #: Set when a saved file is opened, until read_ahead.py has noticed that.

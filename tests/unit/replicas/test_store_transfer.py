@@ -179,6 +179,20 @@ def test_a_failed_copy_falls_back_to_another_peer_or_a_build(fault, has_second_p
     with_pair(tmp_path, work)
 
 
+def test_a_copy_needs_no_redo_from_before_a_restore(tmp_path, monkeypatch):
+    async def work(pair):
+        async def change():
+            await pair.writer.run("UPDATE t SET k = k + 1 WHERE id = 1")
+            await pair.follow()
+
+        pair.writer.volume.records.clear()
+        before_each_part(monkeypatch, change)
+        await pair.assert_filled()
+        assert pair.loads == []
+
+    with_pair(tmp_path, work)
+
+
 def test_the_copy_begins_before_the_reader_has_replayed_the_redo(tmp_path):
     async def work(pair):
         await pair.writer.run("DELETE FROM t WHERE id = 1", "ALTER TABLE t ADD c INT", "INSERT INTO t (id) VALUES (-1)")
