@@ -9,9 +9,9 @@ from aurora_mysql.engine.engine import Engine
 
 
 class HeldCheckpoints(NamedTuple):
-    """`session_id` is None for a read without a read view, such as a query with autocommit."""
+    """`connection_id` is None for a read without a read view or a client, such as a query with autocommit."""
 
-    session_id: int | None
+    connection_id: int | None
     held_s: float
 
 
@@ -21,5 +21,7 @@ def find_held_checkpoints(engine: Engine) -> HeldCheckpoints | None:
     if blockage is None or engine.column_store.oldest_read_start_s > blockage.read_start_s:
         return None
     transaction_id = engine.read_views.find_owner(engine.column_store.get_oldest_cursor_id())
-    sessions = [one.describe()[0] for one in engine.transactions if one.id == transaction_id]
-    return HeldCheckpoints(sessions[0] if sessions else None, time.monotonic() - blockage.since_s)
+    session_id = next((one.describe()[0] for one in engine.transactions if one.id == transaction_id), 0)
+    session = engine.locks.sessions.get(session_id)
+    connection_id = 0 if session is None else session.connection_id
+    return HeldCheckpoints(connection_id or None, time.monotonic() - blockage.since_s)

@@ -63,9 +63,8 @@ def _find_outages(document: StatusDocument) -> Iterator[str]:
 def _find_held_checkpoints(document: StatusDocument) -> Iterator[str]:
     for item in document["instances"]:
         if (hold := item.get("checkpoint_hold")) is not None and hold["held_s"] >= _MIN_REPORTED_HOLD_S:
-            holder = (
-                "a long statement" if hold["session_id"] is None else f"a transaction of session {hold['session_id']}"
-            )
+            number = hold["connection_id"]
+            holder = "a long statement" if number is None else f"a transaction of session {number}"
             yield f"{holder} has held back the checkpoints of {item['id']} for {hold['held_s']:.0f} s"
 
 

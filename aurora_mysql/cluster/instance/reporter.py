@@ -73,7 +73,7 @@ class InstanceReporter:
     def _report_checkpoint_hold(self) -> CheckpointHold | None:
         engine = self._instance.started_engine
         held = None if engine is None else find_held_checkpoints(engine)
-        return None if held is None else {"session_id": held.session_id, "held_s": round(held.held_s, 1)}
+        return None if held is None else {"connection_id": held.connection_id, "held_s": round(held.held_s, 1)}
 
     def _lag_ms(self) -> float | None:
         lag_ms = 0.0 if self._instance.is_writer else self._instance.lag.lag_ms(time.time_ns() // 1000)

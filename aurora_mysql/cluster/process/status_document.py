@@ -55,7 +55,7 @@ class UnfitTable(TypedDict):
 class CheckpointHold(TypedDict):
     """An open transaction has kept an instance from writing checkpoints for `held_s`. Its session may be unknown."""
 
-    session_id: int | None
+    connection_id: int | None
     held_s: float
 
 

@@ -35,6 +35,7 @@ class Interruptible(Protocol):
 
 class LockingSession(Interruptible, Protocol):
     session_id: int
+    connection_id: int
 
 
 class LockOwner:

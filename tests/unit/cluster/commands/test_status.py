@@ -84,7 +84,7 @@ def test_processes_are_grouped_by_machine_and_release() -> None:
 
 
 def make_holding_writer(held_s: float) -> list[dict[str, Any]]:
-    hold = {"session_id": 7, "held_s": held_s}
+    hold = {"connection_id": 7, "held_s": held_s}
     return [{"id": "instance-1", "role": "writer", "state": "available", "checkpoint_hold": hold}]
 
 

@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore import overlay_limits
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.rowstore import table_copy
+from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -102,6 +105,32 @@ def test_a_second_large_commit_waits_for_the_first(tmp_path: Path) -> None:
         await second
 
     with_world(tmp_path, work, dirty_rows_limit=1000)
+
+
+def test_the_row_store_limits_small_commits_separately(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def work(w: World) -> None:
+        await w.create(LARGE)
+        store = w.engine.row_store
+        assert await store.require(store.table(LARGE.id))
+        released = asyncio.Event()
+        run_steps = Workers.run_steps
+
+        async def run_later(*arguments: Any) -> None:
+            await released.wait()
+            await run_steps(*arguments)
+
+        monkeypatch.setattr(Workers, "run_steps", run_later)
+        await commit_large(w)
+        await w.engine.commit_log.commit(Commit(changes=[TableChange(LARGE.id, [(-1, "small", 0)])]))
+        assert not store.has_room(for_large=True) and store.has_room(for_large=False)
+        await w.engine.commit_log.commit(Commit(changes=[TableChange(LARGE.id, [(-2, "x" * (1 << 20), 0)])]))
+        assert not store.has_room(for_large=False)
+        released.set()
+        await store.wait_for_capacity()
+
+    monkeypatch.setattr(table_copy, "_MAX_BACKLOG_ROWS", 1000)
+    monkeypatch.setattr(table_copy, "_MAX_BACKLOG_BYTES", 1 << 20)
+    with_world(tmp_path, work)
 
 
 def test_a_snapshot_overlays_a_limited_size(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
