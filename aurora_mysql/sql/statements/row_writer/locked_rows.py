@@ -22,7 +22,7 @@ from aurora_mysql.engine.transaction.locking import (
     try_lock_whole_table,
     wait_until_applied,
 )
-from aurora_mysql.engine.transaction.queries import query_for_write, query_stream
+from aurora_mysql.engine.transaction.queries import has_wide_rows, query_for_write, query_stream
 from aurora_mysql.engine.transaction.row_reads import get_stored
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, WriteInput, collect_rows, read_batches
@@ -68,7 +68,8 @@ async def find_and_lock_rows(
         seen_lsns = [get_last_lsn(tx, target.table) for target in query.targets]
         try:
             relations = await load_system_tables(query.relations, ctx, services)
-            read = query_for_write if await _is_large_table(query.targets[0].table, tx) else _query_rows
+            is_large = await _is_large_table(query.targets[0].table, tx) or has_wide_rows(tx, query.tables)
+            read = query_for_write if is_large else _query_rows
             find = partial(
                 read, tx, query.sql, tables=query.tables, latest=True, relations=relations, order=query.sort_positions
             )

@@ -172,7 +172,7 @@ def spooled_bytes(monkeypatch):
 def test_large_values_reach_the_spool_in_batches_of_bounded_size(session, spooled_bytes):
     fill = "INSERT INTO t SELECT n, n, IF(n % 7, REPEAT(CHAR(65 + n % 20), 50000), NULL) FROM n WHERE n % 30 = 0"
     copy = "INSERT INTO t SELECT -1 - id, v, text FROM t WHERE id >= 0"
-    for statement in (fill, copy):
+    for statement in (fill, copy, "UPDATE t SET v = v + 140"):
         spooled_bytes.clear()
         query(session, statement)
         assert sum(spooled_bytes) > 16 << 20 and max(spooled_bytes) <= 8 << 20
