@@ -42,6 +42,7 @@ UNIT = (
     "tests/unit/sql/statements/ddl/test_key_versions.py",
     # Transactions are isolated
     "tests/unit/engine/columnstore/test_overlay.py",
+    "tests/unit/engine/columnstore/test_stored_deltas.py",
     "tests/unit/engine/locks",
     "tests/unit/engine/rows",
     "tests/unit/engine/transaction/test_reader_views.py",

@@ -2,6 +2,7 @@
 
 The limit is raised for work that must not fail, and for the values of wide rows. DuckDB evicts only at its limit, so
 every block that such work passes through would stay in memory. A thread therefore evicts them in DuckDB's place.
+Spilling is slower than the work that fills the memory, so that work pauses meanwhile, whenever it reads a file.
 """
 
 from __future__ import annotations
@@ -24,6 +25,10 @@ _IDLE_INTERVAL_S = 0.1
 #: An eviction empties the whole cache, so the use may exceed the budget by 1/N of it, or by the minimum.
 _SLACK_DIVISOR = 4
 _MIN_SLACK_BYTES = 32 << 20
+#: A pause ends after this long, since the paused thread may hold a lock that the eviction needs.
+_MAX_PAUSE_S = 1.0
+#: DuckDB's other threads help with checkpoints, but also run queries, so their pauses are short.
+_MAX_OTHER_PAUSE_S = 0.03
 _MEASURE = "SELECT sum(memory_usage_bytes) FROM duckdb_memory()"
 
 
@@ -35,11 +40,18 @@ class BlockEvictor:
         self._get_budget_bytes = get_budget_bytes
         self._wanted = threading.Event()
         self._closed = threading.Event()
+        self._idle = threading.Event()
+        self._idle.set()
         self._thread = start_thread(self._run, "block-evictor")
 
     def wake(self) -> None:
         """Make the thread watch the memory, until there is no budget again. Any thread may call this."""
         self._wanted.set()
+
+    def pause(self, *, is_applier: bool) -> None:
+        """Wait for the running eviction, if there is one."""
+        if not self._idle.is_set():
+            self._idle.wait(_MAX_PAUSE_S if is_applier else _MAX_OTHER_PAUSE_S)
 
     def close(self) -> None:
         self._closed.set()
@@ -67,8 +79,12 @@ class BlockEvictor:
             interval_s = _IDLE_INTERVAL_S if used_bytes == before_bytes else _BUSY_INTERVAL_S
             pinned_bytes = min(pinned_bytes, used_bytes)
             if used_bytes > max(budget_bytes, pinned_bytes) + max(budget_bytes // _SLACK_DIVISOR, _MIN_SLACK_BYTES):
-                evict_all(self._connection)
-                pinned_bytes = self._measure()
+                self._idle.clear()
+                try:
+                    evict_all(self._connection)
+                    pinned_bytes = self._measure()
+                finally:
+                    self._idle.set()
 
     def _measure(self) -> int:
         while True:

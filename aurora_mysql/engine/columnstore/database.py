@@ -59,6 +59,7 @@ _CHECKPOINT_BYTES = 4 << 20
 _SPILL_SHARE = 0.9
 #: Niceness added to DuckDB's worker threads.
 _WORKERS_NICE = 5
+_CHANGEABLE_SETTINGS = ["memory_limit", "max_vacuum_tasks", "storage_block_prefetch", "allocator_background_threads"]
 
 
 class ColumnStore:
@@ -83,8 +84,8 @@ class ColumnStore:
     ) -> None:
         self.path = path
         self.threads = threads
-        #: True while the applier is changing DuckDB. See :meth:`working`.
-        self._is_working = False
+        #: The id of the applier's thread while that is changing DuckDB. See :meth:`working`.
+        self._working_thread: int | None = None
         #: The changes up to `applied_lsn` that the tables lack, by `Table.storage_name`. It is replaced, never changed.
         self.deltas: Mapping[str, Delta] = {}
         #: True while a checkpoint could claim commits that neither the tables nor the delta tables have.
@@ -125,11 +126,11 @@ class ColumnStore:
         connection = self._root
         # With a cursor of its own, the limit can be raised even after the applier's transaction has failed.
         self.memory = MemoryLimit(connection.cursor(), memory_limit_bytes, self.file.size)
-        name_of = filesystem.mount(connection, root, spill, (path, self.file))
-        connection.execute(f"SET temp_directory = '{escape_path(str(spill) if root is None else name_of(spill))}'")
-        if root is not None:  # DuckDB can't see the disk behind this file system and would fill it
-            max_bytes = int(shutil.disk_usage(spill).free * _SPILL_SHARE)
-            connection.execute(f"SET max_temp_directory_size = '{max_bytes} bytes'")
+        name_of = filesystem.mount(connection, root, spill, (path, self.file), self._pause_for_eviction)
+        connection.execute(f"SET temp_directory = '{escape_path(name_of(spill))}'")
+        # DuckDB can't see the disk behind this file system and would fill it.
+        max_spill_bytes = int(shutil.disk_usage(spill).free * _SPILL_SHARE)
+        connection.execute(f"SET max_temp_directory_size = '{max_spill_bytes} bytes'")
         connection.execute(f"ATTACH '{escape_path(name_of(path))}' AS vol (RECOVERY_MODE 'no_wal_writes')")
         # Only :meth:`close` knows whether the tables have all the commits that the file would claim.
         connection.execute("PRAGMA disable_checkpoint_on_shutdown")
@@ -145,7 +146,7 @@ class ColumnStore:
         for step in bootstrap:
             step(connection)
         connection.execute("SET enable_external_access = false")
-        connection.execute("SET allowed_configs = ['memory_limit', 'max_vacuum_tasks', 'storage_block_prefetch']")
+        connection.execute(f"SET allowed_configs = {_CHANGEABLE_SETTINGS}")
         connection.execute("SET lock_configuration = true")
         #: A cursor outside ``vol``. Inside it, each query would count as a commit newer than all open transactions.
         self._stats_cursor = connection.cursor()
@@ -163,7 +164,11 @@ class ColumnStore:
         self.choose_prefetch(has_lookups=False)
 
     def _get_block_budget(self) -> int | None:
-        return self.memory.get_budget_bytes() if self._is_working or self._borrowed else None
+        return self.memory.get_budget_bytes() if self._working_thread is not None or self._borrowed else None
+
+    def _pause_for_eviction(self) -> None:
+        if (working_thread := self._working_thread) is not None:
+            self._evictor.pause(is_applier=threading.get_ident() == working_thread)
 
     def _wake_evictor(self) -> None:
         if self.memory.get_budget_bytes() is not None:
@@ -172,14 +177,14 @@ class ColumnStore:
     @contextmanager
     def working(self) -> Iterator[None]:
         """Run a step of the applier, which waits for an unreachable chunk store, and keeps to the blocks' budget."""
-        was_working = self._is_working
-        self._is_working = True
+        before = self._working_thread
+        self._working_thread = threading.get_ident()
         self._wake_evictor()
         try:
             with self.file.waiting_out_outages():
                 yield
         finally:
-            self._is_working = was_working
+            self._working_thread = before
 
     @property
     def root(self) -> duckdb.DuckDBPyConnection:
@@ -239,8 +244,13 @@ class ColumnStore:
         return int(rows[0][0])
 
     def reserve_for_values(self, vector_bytes: int) -> None:
-        """Make room for vectors of this size on DuckDB's threads, and on the applier's. Call on the applier thread."""
+        """Make room for vectors of this size on DuckDB's threads, and on the applier's, which calls this."""
+        was_wide = self.memory.has_wide_vectors
         self.memory.reserve_for_values(vector_bytes, self.threads + 1)
+        if self.memory.has_wide_vectors and not was_wide:
+            # Each of DuckDB's threads would otherwise keep the memory of its last vectors.
+            self.memory.run_repeatable(lambda: self._stats_cursor.execute("SET allocator_background_threads = true"))
+        self._pause_for_eviction()
 
     def has_headroom(self, indexes: int) -> bool:
         """Return True if a COMMIT that changes that many `indexes` fits the limit. Call on the applier thread."""
@@ -353,7 +363,7 @@ class ColumnStore:
                 cursor.close()
             self._pool.clear()
         if not (self.may_lack_rows or self.has_old_metadata):
-            self._is_working = True
+            self._working_thread = threading.get_ident()
             self._wake_evictor()
             try:
                 self._stats_cursor.execute("SET max_vacuum_tasks = 0; CHECKPOINT vol")

@@ -1,4 +1,4 @@
-"""An fsspec file system through which DuckDB accesses its database file, and encrypted files.
+"""An fsspec file system through which DuckDB accesses its database file and its spill files.
 
 The database file is a cache that tracks its changes (storage/cache/), or a checkpoint in the chunk store.
 
@@ -48,13 +48,15 @@ def mount(
     root: RootKey | None,
     spill: Path,
     database: tuple[Path, OpenFile] | None = None,
+    before_read: Callable[[], None] = lambda: None,
 ) -> Callable[[Path], str]:
     """Register the file system with `connection`, and return a function that maps a path to its DuckDB file name.
 
     Files are encrypted with `root` unless it is None, and files under `spill` with a temporary key. `database` is the
-    open database file with its path. Call this before the configuration is locked.
+    open database file with its path. A thread that reads any file first calls `before_read`, which may delay it. Call
+    this before the configuration is locked.
     """
-    connection.register_filesystem(_DatabaseFileSystem(root, spill, database))
+    connection.register_filesystem(_DatabaseFileSystem(root, spill, database, before_read))
     return lambda path: f"{_PREFIX}{path}"
 
 
@@ -91,8 +93,11 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
     protocol = PROTOCOL
     cachable = False
 
-    def __init__(self, root: RootKey | None, spill: Path, database: tuple[Path, OpenFile] | None) -> None:
+    def __init__(
+        self, root: RootKey | None, spill: Path, database: tuple[Path, OpenFile] | None, before_read: Callable[[], None]
+    ) -> None:
         super().__init__()
+        self._before_read = before_read
         self._root, self._spill, self._database = root, spill, database
         self._spill_key = None if root is None else RootKey.generate()
 
@@ -106,11 +111,11 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def _open_handle(self, file: Path, mode: str) -> _Handle:
         if self._database is not None and file == self._database[0]:
-            return _Handle(self._database[1], closes=False)
+            return _Handle(self._database[1], self._before_read, closes=False)
         writable = mode != "rb"
         truncate = "w" in mode
         if self._root is None or self._spill_key is None:
-            return _Handle(PlainFile(file, writable=writable, create=writable, truncate=truncate))
+            return _Handle(PlainFile(file, writable=writable, create=writable, truncate=truncate), self._before_read)
         spilled = file.is_relative_to(self._spill)
         encrypted = EncryptedFile(
             file,
@@ -122,7 +127,7 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
         )
         if not spilled:
             _lock(encrypted, exclusive=writable)
-        return _Handle(encrypted)
+        return _Handle(encrypted, self._before_read)
 
     def exists(self, path: str, **_: object) -> bool:
         return self.isfile(path) or self.isdir(path)
@@ -186,7 +191,8 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
 class _Handle:
     """A file object for DuckDB. If `closes` is False, closing it leaves the underlying file open."""
 
-    def __init__(self, file: OpenFile, *, closes: bool = True) -> None:
+    def __init__(self, file: OpenFile, before_read: Callable[[], None], *, closes: bool = True) -> None:
+        self._before_read = before_read
         self._file, self._closes = file, closes
         self._positions: dict[int, int] = {}
         self.closed = False
@@ -203,6 +209,7 @@ class _Handle:
         return True
 
     def read(self, size: int) -> bytes:
+        self._before_read()
         position = self.tell()
         try:
             data = self._file.read(size, position)

@@ -64,10 +64,6 @@ class MemoryLimit:
         self._mark_bytes = 0
         self._set(normal_bytes)
 
-    @property
-    def mark_bytes(self) -> int:
-        return self._mark_bytes
-
     def reserve_for_deletes(self, name: str, deleted: int, stored_rows: int) -> None:
         """Make room for the marks of `deleted` more rows, anywhere among a table's `stored_rows`."""
         earlier, earlier_bytes = self._marks.get(name, (0, 0))
@@ -87,19 +83,24 @@ class MemoryLimit:
 
     def get_budget_bytes(self) -> int | None:
         """Return the memory that blocks may take, or None if DuckDB's limit enforces that. Any thread may call this."""
-        budget_bytes = self._compute_budget_bytes()
+        # Most copies of a vector are outside DuckDB's accounting, so the blocks make room for them.
+        budget_bytes = self._compute_budget_bytes(self.normal_bytes - self._values_bytes // _VECTOR_COPIES)
         return budget_bytes if budget_bytes < self._limit_bytes else None
+
+    @property
+    def has_wide_vectors(self) -> bool:
+        return self._values_bytes > 0
 
     def release_deletes(self) -> None:
         """Record that a checkpoint has freed the marks. The end of :meth:`relaxed` lowers the limit."""
         self._marks, self._mark_bytes = {}, 0
 
-    def _compute_budget_bytes(self) -> int:
+    def _compute_budget_bytes(self, usual_bytes: int) -> int:
         needed_bytes = self.index_bytes + self._mark_bytes + self.normal_bytes // 2
-        return max(self.normal_bytes, min(needed_bytes, self._system_bytes // 2))
+        return max(usual_bytes, min(needed_bytes, self._system_bytes // 2))
 
     def _compute_target_bytes(self) -> int:
-        wanted_bytes = self._compute_budget_bytes() + self._values_bytes + self.reserved_bytes
+        wanted_bytes = self._compute_budget_bytes(self.normal_bytes) + self._values_bytes + self.reserved_bytes
         return max(self.normal_bytes, min(wanted_bytes, self._system_bytes // 2))
 
     def is_ample(self, needed_bytes: int, indexes: int) -> bool:

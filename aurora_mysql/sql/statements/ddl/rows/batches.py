@@ -248,7 +248,10 @@ async def _measure_strings(run: DdlRun, table: Table) -> tuple[int, int]:
 
 @asynccontextmanager
 async def _reserving_memory(run: DdlRun, size_bytes: int) -> AsyncIterator[None]:
-    """Raise DuckDB's memory limit by `size_bytes` for the duration of the block."""
+    """Raise DuckDB's memory limit by `size_bytes` for the duration of the block.
+
+    The usual room for wide rows may not suffice, since it rests on a sample if an earlier release wrote the table.
+    """
     if not size_bytes:
         yield
         return
