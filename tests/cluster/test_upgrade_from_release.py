@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import uuid
@@ -15,17 +16,19 @@ import pymysql
 import pytest
 
 from aurora_mysql import __version__
+from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
 from aurora_mysql.storage.cache.upload import upload_for_eviction
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.util.formats import READABLE_FORMATS
+from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats, Format
 from tests.support.block_files import ModelFile
 from tests.support.checkpoints import publish_file
-from tests.support.cluster import PASSWORD, Cluster, wait_for
+from tests.support.cluster import PASSWORD, Cluster, ask_process, wait_for
 from tests.support.installation import FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, install
+from tests.support.object_store import object_store
 from tests.support.released_objects import ReleasedObjects
 from tests.support.skips import needs_programs
 from tests.support.upgrade_load import UpgradeLoad, run
@@ -81,9 +84,14 @@ def upgrade_and_watch_formats(cluster: Cluster, old_pids: dict[str, int]) -> Non
     assert set(status["formats"]["active"]) == READABLE_FORMATS
 
 
+def run_release(directory: Path, release: Path, arguments: list[str]) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments]
+    environment = {**os.environ, "PYTHONPATH": str(release)}
+    return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, timeout=60)
+
+
 def check_refusals(directory: Path, release: Path) -> None:
     """Check that the release refuses the stopped cluster, its clone and its export, and changes none of them."""
-    environment = {**os.environ, "PYTHONPATH": str(release)}
     for source, arguments, message in (
         ("data", "start --port=0 --reader-port=0 --data-dir=data", "has format 7"),
         ("data", "snapshot delete new --data-dir=data", "has format 7"),
@@ -91,8 +99,7 @@ def check_refusals(directory: Path, release: Path) -> None:
         ("export", "snapshot restore --from=export --target-dir=restored --data-dir=none", "has manifest format 5"),
     ):
         before = read_files(directory / source)
-        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments.split()]
-        done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, timeout=60)
+        done = run_release(directory, release, arguments.split())
         assert done.returncode == 1 and message in done.stderr and "Traceback" not in done.stderr, done.stderr
         assert read_files(directory / source) == before
 
@@ -187,6 +194,61 @@ def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_rele
             client.result()
         cluster.start(timeout_s=120)
         assert set(cluster.query("SELECT k FROM d.t")) >= set(acknowledged)
+
+
+@needs_programs("git")
+def test_a_release_refuses_stored_deltas_and_deletes_nothing(tmp_path: Path, installed_release: Path) -> None:
+    totals = "SELECT COUNT(*), SUM(v) FROM d.t"
+    with object_store() as store:
+        url = store.medium("one").url
+        bucket = ["--from", url, "--endpoint", store.endpoint, "--allow-http"]
+        config = f'[chunk_store]\nurl = "{url}"\nendpoint = "{store.endpoint}"\nallow_http = true\n'
+        with closing(Cluster(tmp_path, readers=0, config=config)) as cluster:
+            cluster.start()
+            formats = ClusterFormats(cluster.data_dir)
+            wait_for(lambda: formats.is_active(Format.STORED_DELTAS), 30, "the format")
+            for sql in (
+                "CREATE DATABASE d",
+                "CREATE TABLE d.n (n INT)",
+                f"INSERT INTO d.n VALUES {', '.join(f'({n})' for n in range(400))}",
+                "CREATE TABLE d.t (id INT PRIMARY KEY, v INT)",
+                "INSERT INTO d.t SELECT 400 * a.n + b.n, 0 FROM d.n a, d.n b",
+                totals,
+            ):
+                cluster.query(sql)
+            # Loading the row store would merge the delta.
+            wait_for(lambda: cluster.status()["instances"][0]["is_warm"], 60, "the row store")
+            cluster.query("UPDATE d.t SET v = 7 WHERE id = 1")
+            cluster.query("DELETE FROM d.t WHERE id = 2")
+            ask_process(cluster.data_dir, "instance-1", "checkpoint", 60)
+            for arguments in (
+                ("snapshot", "create", "new"),
+                ("snapshot", "export", "new", str(tmp_path / "export")),
+                ("clone", str(tmp_path / "clone")),
+            ):
+                cluster.cli(*arguments).check_returncode()
+            cluster.kill_everything()
+            file = cluster.data_dir / "instances" / "instance-1" / "materialisation.duckdb"
+            with open_read_only(Path(shutil.copy(file, tmp_path)), None) as connection:
+                sql = "SELECT sum(estimated_size) FROM duckdb_tables() WHERE table_name LIKE '%_delta_keys'"
+                assert connection.execute(sql).fetchall() == [(2,)]
+
+            before = store.names("one")
+            check_refusals(tmp_path, installed_release)
+            for arguments in (["restore", *bucket, "--to=now", "restored"], ["backup", "verify", *bucket]):
+                done = run_release(tmp_path, installed_release, arguments)
+                output = done.stdout + done.stderr
+                assert done.returncode == 1 and "a newer version" in output and "Traceback" not in output, output
+            assert store.names("one") == before
+
+            verified = cluster.cli("backup", "verify", *bucket, "--snapshot=new")
+            assert verified.returncode == 0 and f"{400 * 400 - 1 + 400}" in verified.stdout.replace(",", ""), verified
+            cluster.cli("restore", *bucket, "--snapshot=new", str(tmp_path / "new" / "data")).check_returncode()
+        settings = (tmp_path / "new" / "data" / "restored.toml").read_text()
+        with closing(Cluster(tmp_path / "new", readers=0, config=settings)) as restored:
+            restored.start()
+            assert restored.query("SELECT id, v FROM d.t WHERE id IN (1, 2)") == [(1, 7)]
+            assert restored.query(totals) == [(400 * 400 - 1, 7)]
 
 
 @needs_programs("git")
