@@ -40,20 +40,27 @@ class Cost(NamedTuple):
         return Cost(*(own + times * added for own, added in zip(self, other, strict=True)))
 
 
-def read_cost(*pids: int) -> Cost:
-    """Return what the processes and their running and finished children have cost so far."""
-    disks = (device.with_name("stat") for device in Path("/sys/block").glob("*/device"))
-    sectors = sum(int(path.read_text().split()[6]) for path in disks)
-    total, stats, family = Cost(written_bytes=512 * sectors), {}, set(pids)
+def list_family(*pids: int) -> dict[int, list[str]]:
+    """Return the processes and their descendants, each with the fields of its stat file after the name."""
+    stats = {}
+    family = set(pids)
     for path in Path("/proc").glob("[0-9]*"):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has ended, so its parent has its cost
             stats[int(path.name)] = (path / "stat").read_text().rpartition(")")[2].split()
     while children := {pid for pid, fields in stats.items() if int(fields[1]) in family} - family:
         family |= children
-    for pid in family & stats.keys():
+    return {pid: stats[pid] for pid in family & stats.keys()}
+
+
+def read_cost(*pids: int) -> Cost:
+    """Return what the processes and their running and finished children have cost so far."""
+    disks = (device.with_name("stat") for device in Path("/sys/block").glob("*/device"))
+    sectors = sum(int(path.read_text().split()[6]) for path in disks)
+    total = Cost(written_bytes=512 * sectors)
+    for pid, fields in list_family(*pids).items():
         with suppress(FileNotFoundError, ProcessLookupError):
             written = re.findall(r"\bwrite_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())[0]
-            total = total.add(Cost(sum(map(int, stats[pid][11:15])) / os.sysconf("SC_CLK_TCK"), int(written)))
+            total = total.add(Cost(sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK"), int(written)))
     return total
 
 
@@ -147,10 +154,19 @@ class MeasuredServer(ABC):
 class MeasuredCluster(MeasuredServer):
     name = "aurora-mysql"
 
-    def __init__(self, directory: Path, rows: int, memory_mib: int, readers: int, window_s: int, config: str) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        rows: int,
+        memory_mib: int,
+        readers: int,
+        window_s: int,
+        config: str,
+        backtrack_s: int = 0,
+    ) -> None:
         super().__init__(directory, rows)
         config += f'[engine]\nmemory_bytes = {memory_mib << 20}\n[backup]\nredo_limit_bytes = "512M"\n'
-        config += f"backup_retention_s = {window_s}\nbacktrack_window_s = 0\n"
+        config += f"backup_retention_s = {window_s}\nbacktrack_window_s = {backtrack_s}\n"
         self.cluster = Cluster(directory, readers=readers, config=config)
 
     def start(self) -> None:
