@@ -121,11 +121,11 @@ class Applier:
         self.sorted_keys = SortedKeys(column_store)
         self.widths = RowWidths(column_store.meta("row_widths"))
         self._delta_tables = DeltaTables(column_store, self.indexes, formats or FixedFormats())
-        self._tables = TableStates(self.indexes, self.sorted_keys, self._delta_tables, self.widths)
+        self._tables = TableStates(self.indexes, self.sorted_keys, self._delta_tables, self.widths, self.crashed)
         self._keeps_deltas = formats is not None
         with column_store.working():
             column_store.deltas = self._delta_tables.load(self.catalog)
-            self._measure_unknown_widths()
+            self.widths.measure_unknown(self._column_store, self.catalog, self.indexes.stored_rows)
         #: The tables that had delta tables at the last COMMIT.
         self._committed_delta_tables = self._delta_tables.prepared
         #: The tables that the open transaction has changed.
@@ -145,17 +145,9 @@ class Applier:
         self._unmeasured_tables: set[int] = set()
         #: The schema change that was executed in the open transaction and is not committed yet.
         self._staged_change: SchemaChange | None = None
-
-    def _measure_unknown_widths(self) -> None:
-        store = self._column_store
-        tables = {table.storage_name: table for table in self.catalog.tables_by_id.values()}
-        if unknown := [
-            table for name, table in tables.items() if name not in self.widths and self.indexes.stored_rows[name]
-        ]:
-            with store.memory.relaxed():
-                for table in unknown:
-                    self.widths.measure(store.root, table)
-        store.reserve_for_values(self.widths.vector_bytes)
+        # A stored delta may be what has failed. Its table must be marked before any statement can read it.
+        while self.deltas and self.crashed.may_fail_again(0):
+            self._write_deltas(None, is_for_checkpoint=False, suspected=range(self.applied_lsn + 1))
 
     def merge_for_schema_change(self, change: SchemaChange) -> None:
         """Merge the deltas of the tables that `change` may read or redefine. Raises like :meth:`apply`."""
@@ -201,8 +193,10 @@ class Applier:
         streamed: Collection[int] = ()
         if sizes.total() > get_max_delta_bytes(self._column_store):
             streamed = {table_id for table_id in sizes if not self._can_extend_delta(table_id, commits)}
-            # If a transaction deletes a row that it has inserted, its COMMIT copies all its rows in memory.
-            self.merge([name for name, delta in self.deltas.items() if delta.table.id in streamed])
+        # If a transaction deletes a row that it has inserted, its COMMIT copies all its rows in memory.
+        if merged_first := [name for name, delta in self.deltas.items() if delta.table.id in streamed]:
+            self.rollback_schema_change()  # the merge needs a transaction of its own, and the batch repeats the change
+            self.merge(merged_first)
         batch = _Batch(commits, counters, urgent, merged, large, sizes.total(), streamed)
         with self._column_store.working():
             while commits and not self._try_apply(batch):
@@ -235,8 +229,13 @@ class Applier:
         while any(delta.is_in_memory for delta in self.deltas.values()):
             self._write_deltas((), is_for_checkpoint=True)
 
-    def _write_deltas(self, merged: Collection[str] | None, *, is_for_checkpoint: bool) -> None:
-        """Run :meth:`BatchWriter.finish` in a transaction of its own, or raise the memory limit for another attempt."""
+    def _write_deltas(
+        self, merged: Collection[str] | None, *, is_for_checkpoint: bool, suspected: range = range(0)
+    ) -> None:
+        """Run :meth:`BatchWriter.finish` in a transaction of its own, or prepare another attempt.
+
+        A table may be marked as crashed if the `suspected` LSNs have failed before.
+        """
         store = self._column_store
         writer = BatchWriter(store, self._tables, partial(self._layout, self.catalog), self.applied_lsn)
         is_written = False
@@ -249,8 +248,12 @@ class Applier:
             except Exception as error:
                 self._roll_back()
                 # A failed COMMIT may have taken effect, and a second merge would duplicate rows.
-                if is_written or not store.memory.try_raise_for(error):
+                if is_written or not (
+                    store.memory.try_raise_for(error)
+                    or self.crashed.try_mark(self.catalog, writer.table_id, error, suspected)
+                ):
                     raise self._describe_failure(error, self.applied_lsn) from error
+                store.has_old_metadata |= bool(suspected)  # the file must not lose a delta without getting the mark
 
     def set_indexed(self, table: Table, is_indexed: bool) -> None:
         """Create or drop the indexes of a table, unless it has changed, or they don't fit the memory limit."""
@@ -354,13 +357,9 @@ class Applier:
         except Exception as error:
             self._roll_back()
             # A COMMIT that only had no room for its result has taken effect, and must not be repeated.
-            if not (memory.try_raise_for(error) and memory.run_repeatable(store.applied_lsn) < lsns.start):
-                if (table_id := writer.table_id) is None or not self.crashed.should_mark_crashed(error, lsns):
-                    raise self._describe_failure(error, commits[-1].lsn, lsns.start) from error
-                self.crashed.add(table_id)
-                table = catalog.tables_by_id.get(table_id)
-                name = f"table {table_id}" if table is None else f"{table.database}.{table.name}"
-                log.error("%s is marked as crashed (1194), its rows can't be applied: %s", name, error)
+            is_repeatable = memory.try_raise_for(error) and memory.run_repeatable(store.applied_lsn) < lsns.start
+            if not (is_repeatable or self.crashed.try_mark(catalog, writer.table_id, error, lsns)):
+                raise self._describe_failure(error, commits[-1].lsn, lsns.start) from error
             memory.run_repeatable(partial(self.indexes.reload, self.catalog))
             return False
         self._staged_change = None
@@ -374,7 +373,7 @@ class Applier:
         self._unmeasured_tables.update(self._changed_tables)
         if any(commit.schema and may_copy_rows(commit.schema) for commit in commits):
             self.indexes.stored_rows = Counter(memory.run_repeatable(store.table_rows))
-            self._measure_unknown_widths()
+            self.widths.measure_unknown(self._column_store, self.catalog, self.indexes.stored_rows)
         has_many_rows = self.rows_applied - self._rows_at_memory_check >= _ROWS_PER_MEMORY_CHECK
         has_many_tables = len(self._unmeasured_tables) >= _TABLES_PER_MEMORY_CHECK
         if has_many_rows or has_many_tables or memory.index_bytes > index_bytes or self._alters_large_table(commits):

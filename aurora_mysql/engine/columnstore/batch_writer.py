@@ -15,6 +15,7 @@ import pyarrow as pa
 from aurora_mysql.catalog.duckdb_schema import has_row_ids
 from aurora_mysql.core._native import NetChange
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
+from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.delta_tables import DeltaTables
@@ -54,6 +55,7 @@ class TableStates:
     sorted_keys: SortedKeys
     delta_tables: DeltaTables
     widths: RowWidths
+    crashed: CrashedTables
 
     def is_merge_due(self, name: str, changed_rows: int) -> bool:
         return changed_rows * MERGE_DIVISOR >= self.indexes.rows.get(name, 0)
@@ -222,7 +224,10 @@ class BatchWriter:
 
     def _complete(self, name: str) -> None:
         """Make DuckDB's table show all that was deferred."""
-        if (delta := self.deltas.pop(name, None)) is not None:
+        delta = self.deltas.pop(name, None)
+        if delta is not None and delta.table.id in self._tables.crashed.ids:
+            self._tables.delta_tables.clear(delta)  # like the table's later redo, it is skipped
+        elif delta is not None:
             self._reserve_for_deletes(name, len(delta.keys) + delta.stored_keys)
             self._select_table(delta.table.id).merge(delta, self._tables.sorted_keys.locate(delta))
             self._tables.delta_tables.clear(delta)

@@ -9,10 +9,15 @@ Schema changes don't need this, because they are tried before they are logged.
 
 from __future__ import annotations
 
+import logging
+
 import duckdb
 import msgpack
 
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure
+
+log = logging.getLogger(__name__)
 
 #: Errors caused by the machine or by DuckDB's state, not by a row.
 _SYSTEM_ERRORS = (
@@ -46,6 +51,16 @@ class CrashedTables:
         """Return True if this redo is replayed after a failure and `error` can be blamed on a row."""
         again = max(lsns.start, self._failed_before.start) < min(lsns.stop, self._failed_before.stop)
         return again and not isinstance(error, _SYSTEM_ERRORS) and find_file_failure(error) is None
+
+    def try_mark(self, catalog: Catalog, table_id: int | None, error: Exception, lsns: range) -> bool:
+        """Mark the table that was being written and return True, unless it is marked or not to blame for `error`."""
+        if table_id is None or table_id in self.ids or not self.should_mark_crashed(error, lsns):
+            return False
+        self.add(table_id)
+        table = catalog.tables_by_id.get(table_id)
+        name = f"table {table_id}" if table is None else f"{table.database}.{table.name}"
+        log.error("%s is marked as crashed (1194), its rows can't be applied: %s", name, error)
+        return True
 
     def may_fail_again(self, lsn: int) -> bool:
         """Return True if redo from `lsn` on includes some that is replayed after a failure."""

@@ -3,6 +3,7 @@
 This never changes which rows share a key: each table's definition says which version of the keys it uses. But a release
 that doesn't know that version has computed its own keys for the table, and marks the file with its own `keys_version`.
 Releases before `keys_unicode` also used the interpreter's Unicode version. Only non-ASCII strings are affected.
+Their files have no stored deltas. A further version must merge those first, because they have keys too.
 """
 
 from __future__ import annotations

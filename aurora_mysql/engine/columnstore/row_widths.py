@@ -13,7 +13,8 @@ import duckdb
 import msgpack
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.engine.columnstore.database import ColumnStore
 
 VECTOR_ROWS = 2048
 _GROUP_ROWS = 122_880
@@ -62,9 +63,6 @@ class RowWidths:
         self.added_bytes = 0
         self._has_garbage = False
 
-    def __contains__(self, name: str) -> bool:
-        return name in self._widths
-
     def encode(self) -> bytes:
         return bytes(msgpack.packb([self._postponements, {name: astuple(it) for name, it in self._widths.items()}]))
 
@@ -79,8 +77,16 @@ class RowWidths:
     def estimate_bytes(self, name: str, rows: int) -> int:
         return self._widths[name].estimate_bytes(rows) if name in self._widths else 0
 
-    def measure(self, connection: duckdb.DuckDBPyConnection, table: Table) -> None:
-        """Judge a table by its first rows, if an earlier release or a schema change has written them."""
+    def measure_unknown(self, store: ColumnStore, catalog: Catalog, stored_rows: Mapping[str, int]) -> None:
+        """Judge by their first rows the tables that an earlier release or a schema change has written."""
+        tables = {table.storage_name: table for table in catalog.tables_by_id.values()}
+        if unknown := [table for name, table in tables.items() if name not in self._widths and stored_rows.get(name)]:
+            with store.memory.relaxed():
+                for table in unknown:
+                    self._measure(store.root, table)
+        store.reserve_for_values(self.vector_bytes)
+
+    def _measure(self, connection: duckdb.DuckDBPyConnection, table: Table) -> None:
         sizes = [
             f"coalesce({function}({quote(name)}), 0)"
             if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))

@@ -6,9 +6,8 @@ import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.columnstore.row_widths import SIZE_FUNCTIONS
 
-#: DuckDB's function for the size of a value, by storage type.
-SIZE_FUNCTIONS = {"VARCHAR": "strlen", "BLOB": "octet_length"}
 _SAMPLE_ROWS = 2000
 #: The sizes of strings are measured unless their declared length is at most this.
 _SHORT_LENGTH = 255

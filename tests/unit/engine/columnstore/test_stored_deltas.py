@@ -7,13 +7,14 @@ from dataclasses import replace
 import duckdb
 import pytest
 
-from aurora_mysql.catalog.duckdb_schema import drop_table_statements
+from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.columnstore import batch_writer
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.snapshot import end_snapshot, open_snapshot
+from aurora_mysql.errors import UnappliableError
 from aurora_mysql.redo.record import RowsBefore, SchemaChange, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
@@ -42,18 +43,18 @@ class Instance:
         path.parent.mkdir(exist_ok=True)
         return path
 
-    def _open(self, formats):
+    def _open(self, formats, failed_before=range(0)):
         self.store = ColumnStore(self._get_path(), threads=2, memory_limit_bytes=256 << 20, bootstrap=())
-        self.applier = Applier(self.store, large_rows=ROWS // 2, formats=formats)
+        self.applier = Applier(self.store, failed_before, ROWS // 2, formats)
 
     def copy_file(self):
         self._starts += 1
         return shutil.copy(self.store.path, self._get_path())
 
-    def kill(self, formats=ACTIVE):
+    def kill(self, formats=ACTIVE, failed_before=range(0)):
         self.copy_file()
         self.store.close()
-        self._open(formats)
+        self._open(formats, failed_before)
 
     def read(self):
         snapshot = open_snapshot(self.store, 0, (), self.applier.catalog)
@@ -178,6 +179,29 @@ def test_a_delta_outgrows_its_memory_without_a_scan(tmp_path, instance, monkeypa
     apply(instance.applier, *map(ChangeSpool(tmp_path, 0).add, parts))
     assert scans == [[], []] and not instance.store.deltas["t1"].is_in_memory
     assert instance.read() == make_rows([0], 2) + make_rows(range(2, ROWS))
+
+
+def test_a_staged_schema_change_may_come_with_many_rows_of_a_table_that_has_a_delta(tmp_path, instance, monkeypatch):
+    expected = store_changes(instance)
+    monkeypatch.setattr(batch_writer, "_DELTA_MEMORY_DIVISOR", 1 << 30)
+    other = replace(ITEMS, id=2, name="other")
+    change = SchemaChange(CatalogDelta(tables={("d", "other"): other}), create_table_statements(other))
+    instance.applier.merge_for_schema_change(change)
+    instance.applier.stage_schema_change(change)
+    apply(instance.applier, ChangeSpool(tmp_path, 0).add(TableChange(1, make_rows([ROWS]))), schema=change)
+    assert instance.read() == expected + make_rows([ROWS]) and read(instance.store.root, "t2") == []
+
+
+def test_a_stored_delta_that_fails_twice_marks_its_table_as_crashed(instance, monkeypatch):
+    store_changes(instance)
+    monkeypatch.setattr(RowStatements, "merge", lambda self, *_: self._con.execute("SELECT CAST('x' AS INTEGER)"))
+    with pytest.raises(UnappliableError) as caught:
+        instance.applier.merge()
+    instance.kill(failed_before=caught.value.lsns)
+    assert instance.applier.crashed.ids == {ITEMS.id} and not instance.store.deltas
+    instance.applier.checkpoint()
+    instance.kill()
+    assert instance.applier.crashed.ids == {ITEMS.id}
 
 
 def test_a_temporary_index_locates_stored_keys(instance):
