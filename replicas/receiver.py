@@ -329,7 +329,8 @@ class Receiver:
 
     def _report(self, link: StreamLink) -> None:
         """Send the writer this reader's backlog, and tell the core's thread what only Python knows."""
-        pressure = self._engine.backpressure.get_pressure()
+        # Only this report can slow down a writer whose large commits arrive faster than this reader applies them.
+        pressure = max(self._engine.backpressure.get_pressure(), self._engine.apply_queue.backlog.total_pressure)
         wants_heartbeat = pressure > MIN_PRESSURE or bool(self._engine.announced_indexes)
         link.native.report(self._cpu_percent(), wants_heartbeat)
         link.native.send(encode_frame(PRESSURE, pressure))

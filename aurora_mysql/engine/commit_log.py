@@ -222,6 +222,11 @@ class CommitLog:
         await future
         return commit.lsn
 
+    @property
+    def may_grow(self) -> bool:
+        """False while the volume is full."""
+        return self._volume.may_grow
+
     def _compress(self, commit: Commit, changes: CompressedChanges | None) -> CompressedChanges:
         """Encode the rows of a large commit, on a worker thread."""
         if changes is None or not changes.is_start_of(commit.changes):

@@ -284,7 +284,7 @@ class ApplyQueue:
             except BaseException:
                 await asyncio.shield(run(self._applier.rollback_schema_change))
                 raise
-            if logging.done() and logging.exception() is None:
+            if logging.done() and logging.exception() is None and not self._has_large_commit_before(logging.result()):
                 lsn = logging.result()
                 batch: list[CommitBatch] = []
                 while self.applied_lsn < lsn and (not batch or batch[-1].lsn < lsn):
@@ -298,10 +298,14 @@ class ApplyQueue:
                     self._urgent.set()
                 return lsn
             await run(self._applier.rollback_schema_change)
-        # Logging failed or is waiting for the quorum. Unblock the applier; a late commit is applied normally.
+        # Logging failed or is waiting for the quorum, or a large commit needs its own batch. Unblock the applier, which
+        # applies a logged change normally.
         lsn = await logging
         await self.wait(lsn, ())
         return lsn
+
+    def _has_large_commit_before(self, lsn: int) -> bool:
+        return self.backlog.has_large_commit and any(measure_batch(it).is_large for it in self.pending if it.lsn < lsn)
 
     @asynccontextmanager
     async def _lock_for_schema_change(self) -> AsyncIterator[None]:

@@ -1,7 +1,8 @@
 """Measures the commits that DuckDB lacks, and decides whether another one may follow.
 
 Small commits have limits of their own, so that they don't wait while DuckDB applies a large one. A large commit waits
-until all pending commits together are within those limits.
+until all pending commits together are within those limits. Some commits turn out to be large only after they were
+admitted, so a long queue of large ones holds all others back too.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from aurora_mysql.redo.spilled_changes import is_spilled, measure_change
 _ROW_BYTES = 512
 #: Commits wait while the pending ones take more than 1/N of DuckDB's memory limit, on top of it.
 _PENDING_MEMORY_DIVISOR = 3
+#: Small commits wait at this total pressure, which the admission of large ones normally prevents.
+_MAX_TOTAL_PRESSURE = 3
 
 
 class BatchSize(NamedTuple):
@@ -55,14 +58,20 @@ class Backlog:
         self.memory_bytes = 0
         self._large_rows = 0
         self._large_bytes = 0
+        #: The rows of each large commit, in order.
+        self._large_sizes: deque[int] = deque()
 
     def add(self, size: BatchSize) -> None:
         self._sizes.append(size)
         self._count(size, 1)
+        if size.is_large:
+            self._large_sizes.append(size.rows)
 
     def remove_oldest(self) -> BatchSize:
         size = self._sizes.popleft()
         self._count(size, -1)
+        if size.is_large:
+            self._large_sizes.popleft()
         return size
 
     def _count(self, size: BatchSize, sign: int) -> None:
@@ -76,12 +85,18 @@ class Backlog:
         """Return True if another large or small commit may follow."""
         if for_large:
             return self.rows <= self._max_rows and self.memory_bytes <= self._max_bytes
-        return self.pressure <= 1 and self.memory_bytes - self._large_bytes <= self._max_bytes
+        small_bytes = self.memory_bytes - self._large_bytes
+        return self.pressure <= 1 and small_bytes <= self._max_bytes and self.total_pressure <= _MAX_TOTAL_PRESSURE
 
     @property
     def pressure(self) -> float:
         """The rows of the small commits, as a share of their limit."""
         return (self.rows - self._large_rows) / self._max_rows
+
+    @property
+    def total_pressure(self) -> float:
+        """The rows of all commits except the largest, which may have any size, as a share of their limit."""
+        return (self.rows - max(self._large_sizes, default=0)) / self._max_rows
 
     @property
     def has_large_commit(self) -> bool:

@@ -244,9 +244,14 @@ class Transaction:
             return
         own = self.own_rows(table)
         if self._encoder is None and own.native.unread_bytes >= commit_encoder.MIN_BYTES:
-            self._encoder = CommitEncoder(self.engine.directory)
+            self._start_encoder()
         if self._encoder is not None:
             self._encoder.encode_early(own)
+
+    def _start_encoder(self) -> None:
+        # A full volume gets its redo without the old rows, for which the disk may have no room either.
+        if (log := self.engine.log) is not None and log.may_grow:
+            self._encoder = CommitEncoder(self.engine.directory)
 
     async def freeze(self, *, will_log: bool = False) -> tuple[list[TableChange], list[TableChange]]:
         """End reading and writing, and return the changes of stored tables and those of temporary tables.
@@ -266,7 +271,7 @@ class Transaction:
         ]
         stored = [own for own in written if own.keys.table.id < FIRST_ID]
         if will_log and self._encoder is None and any(map(commit_encoder.is_worth_encoding, stored)):
-            self._encoder = CommitEncoder(self.engine.directory)
+            self._start_encoder()
         changes = await (self._collect_changes(stored) if self._encoder is None else self._encoder.collect(stored))
         if temporary := await self._collect_changes([own for own in written if own.keys.table.id >= FIRST_ID]):
             await self.ctx.temporary.check_capacity(temporary)

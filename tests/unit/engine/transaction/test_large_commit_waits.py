@@ -11,7 +11,9 @@ import pytest
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore import overlay_limits
+from aurora_mysql.engine.columnstore.backlog import Backlog, BatchSize
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore import table_copy
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.engine.transaction.queries import run_query
@@ -146,3 +148,33 @@ def test_a_snapshot_overlays_a_limited_size(tmp_path: Path, monkeypatch: pytest.
 
     monkeypatch.setattr(overlay_limits, "MAX_TABLE_BYTES", 100)
     with_world(tmp_path, work)
+
+
+def test_a_schema_change_does_not_make_a_view_overlay_a_large_commit(tmp_path: Path) -> None:
+    async def work(w: World) -> None:
+        await w.create(LARGE)
+        queue = w.engine.apply_queue
+        await queue.wait(w.engine.visible_lsn)
+        async with queue._apply_lock:
+            creating = asyncio.create_task(w.create(replace(ITEMS, id=3, name="other")))
+            await until(lambda: queue._schema_changes == 1)
+            await commit_large(w)
+            tx = w.begin()
+            await read_row(tx, ITEMS, (1,))
+        await creating
+        assert await count(tx, LARGE) == ROWS
+        assert not w.engine.read_views.get_snapshot(tx.id).pending
+        await tx.rollback()
+
+    with_world(tmp_path, work)
+
+
+def test_a_long_queue_of_large_commits_holds_small_ones_back() -> None:
+    backlog = Backlog(EngineOptions(dirty_rows_limit=1000))
+    backlog.add(BatchSize(1_000_000, 0, is_large=True))
+    for _ in range(4):
+        assert backlog.has_room(for_large=False)
+        backlog.add(BatchSize(1000, 0, is_large=True))
+    assert (backlog.pressure, backlog.total_pressure, backlog.has_room(for_large=False)) == (0, 4, False)
+    backlog.remove_oldest()
+    assert backlog.total_pressure == 3
