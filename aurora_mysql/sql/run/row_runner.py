@@ -188,7 +188,9 @@ def _is_large_dump(program: RowProgram, tx: Transaction) -> bool:
     """Return True if the row store has a query's rows in order, and DuckDB would have to sort them on disk."""
     if not program.is_dump or len(program.tables) != 1:
         return False
-    return _count_stored_rows(program.tables[0], tx) * _SORTED_ROW_BYTES > tx.engine.options.memory_limit_bytes
+    use = program.tables[0]
+    row_bytes = max(tx.engine.table_sizes.estimate_row_bytes(use.table), _SORTED_ROW_BYTES)
+    return _count_stored_rows(use, tx) * row_bytes > tx.engine.options.memory_limit_bytes
 
 
 async def try_run(

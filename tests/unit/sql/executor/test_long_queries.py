@@ -246,6 +246,9 @@ def test_a_dump_that_duckdb_would_sort_on_disk_is_read_from_the_row_store(server
     wait_for(lambda: not query(session, "SELECT k FROM hashed WHERE id = ''") and stored.readable, 60, "the row store")
     with expect_duckdb(server, "full_scan"):
         expected = query(session, "SELECT * FROM hashed")
+    with monkeypatch.context() as patch, expect_duckdb(server):
+        patch.setattr(server.services.engine.table_sizes, "estimate_row_bytes", lambda _: 1 << 20)
+        assert query(session, "SELECT * FROM hashed") == expected
     monkeypatch.setattr("aurora_mysql.sql.run.row_runner._SORTED_ROW_BYTES", 1 << 20)
     with expect_duckdb(server):
         assert query(session, "SELECT /*!40001 SQL_NO_CACHE */ * FROM hashed") == expected
