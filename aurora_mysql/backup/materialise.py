@@ -32,6 +32,7 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.backlog import measure_batch
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.delta import name_delta_tables
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.engine.columnstore.row_widths import VECTOR_ROWS, RowWidths
 from aurora_mysql.engine.columnstore.snapshot import describe
@@ -210,7 +211,7 @@ class RestoredFile:
 
         If very large values exceed `memory_bytes`, this continues with a higher limit and smaller batches.
         """
-        self._refuse_crashed(table)
+        self._refuse_incomplete(table)
         row_bytes = RowWidths(self._read_meta("row_widths")).estimate_bytes(table.storage_name, 1)
         fitting_rows = min(_READ_BYTES // (row_bytes + 1) + 1, VECTOR_ROWS)
         done_rows = 0
@@ -244,7 +245,7 @@ class RestoredFile:
 
     def look_up(self, table: Table, keys: Sequence[Key]) -> Iterator[Row]:
         """Yield the rows of `table` that have one of the `keys`. Raises like :meth:`rows`."""
-        self._refuse_crashed(table)
+        self._refuse_incomplete(table)
         layout = ArrowLayout(table)
         names = ", ".join(f"t.{quote(column.name)}" for column in table.columns)
         match = " AND ".join(f"t.{quote(name)} = k.k{number}" for number, name in enumerate(layout.key_names))
@@ -263,7 +264,7 @@ class RestoredFile:
 
     def count_rows(self, table: Table) -> int:
         """Return the number of rows of `table`. Raises like :meth:`rows`."""
-        self._refuse_crashed(table)
+        self._refuse_incomplete(table)
         ((count,),) = self._connection.execute(f"SELECT count(*) FROM main.{table.physical_name}").fetchall()
         return int(count)
 
@@ -275,10 +276,15 @@ class RestoredFile:
         rows = self._connection.execute("SELECT v FROM aurora_meta WHERE k = $1", [key]).fetchall()
         return bytes(rows[0][0]) if rows else None
 
-    def _refuse_crashed(self, table: Table) -> None:
+    def _refuse_incomplete(self, table: Table) -> None:
         marked = self._read_meta("crashed_tables")
         if marked and table.id in decode_crashed_ids(marked):
             raise StorageError(f"{table.database}.{table.name} is marked as crashed")
+        con = self._connection
+        for name in name_delta_tables(table.id):
+            exists = "SELECT 1 FROM duckdb_tables() WHERE 'vol.main.' || table_name = $1"
+            if con.execute(exists, [name]).fetchall() and con.sql(f"FROM {name} LIMIT 1").fetchall():
+                raise StorageError(f"the file has changes of {table.database}.{table.name} that are not merged")
 
     def close(self) -> None:
         self._connection.close()

@@ -15,6 +15,8 @@ from unittest.mock import Mock
 import pytest
 
 from aurora_mysql.backup.materialise import RestoredFile
+from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.errors import DamagedFileError, StorageError
 from aurora_mysql.storage.cache import upload
 from aurora_mysql.storage.cache.block_file import BlockFile
@@ -126,6 +128,8 @@ def test_checkpoints_continue_while_another_instance_stores_its_file(tmp_path, m
             await checkpointer.take()
             assert (store.all()[0].lsn, store.all()[0].checked, checkpointer.rank) == (lsn, True, 2 + lsn)
             store.write_file(store.all()[0], tmp_path / "restored")
+            with closing(ColumnStore(tmp_path / "restored", threads=1, memory_limit_bytes=1 << 28, bootstrap=())) as it:
+                Applier(it).checkpoint()  # merges the stored delta
             with closing(RestoredFile(tmp_path / "restored")) as restored:
                 assert restored.count_rows(TABLE) == 130_000 + number
 

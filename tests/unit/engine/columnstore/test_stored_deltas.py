@@ -2,11 +2,13 @@
 
 import random
 import shutil
+from contextlib import closing
 from dataclasses import replace
 
 import duckdb
 import pytest
 
+from aurora_mysql.backup.materialise import RestoredFile
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.columnstore import batch_writer
@@ -14,7 +16,7 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.snapshot import end_snapshot, open_snapshot
-from aurora_mysql.errors import UnappliableError
+from aurora_mysql.errors import StorageError, UnappliableError
 from aurora_mysql.redo.record import RowsBefore, SchemaChange, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.util.formats import READABLE_FORMATS, FixedFormats
@@ -155,6 +157,8 @@ def test_a_file_for_other_readers_gets_no_new_delta(instance, formats):
 
 def test_a_restored_file_has_no_delta(instance):
     expected = store_changes(instance)
+    with closing(RestoredFile(instance.copy_file())) as unmerged, pytest.raises(StorageError, match="not merged"):
+        unmerged.count_rows(ITEMS)
     instance.kill(None)
     instance.applier.checkpoint()
     instance.kill()
