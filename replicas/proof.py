@@ -21,9 +21,8 @@ from pathlib import Path
 import duckdb
 import numpy as np
 
-from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.catalog.duckdb_schema import is_delta_table, quote
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.engine.columnstore.delta import is_delta_table
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure, is_resource_shortage
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit

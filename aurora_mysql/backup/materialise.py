@@ -22,7 +22,7 @@ import pyarrow as pa
 
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.table_filter import SkippedRowsError, select_tables
-from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.catalog.duckdb_schema import name_delta_tables, quote
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core._native import Rows
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
@@ -32,7 +32,6 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.backlog import measure_batch
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore
-from aurora_mysql.engine.columnstore.delta import name_delta_tables
 from aurora_mysql.engine.columnstore.filesystem import open_read_only
 from aurora_mysql.engine.columnstore.row_widths import VECTOR_ROWS, RowWidths
 from aurora_mysql.engine.columnstore.snapshot import describe

@@ -280,6 +280,15 @@ def stored_names(table: Table) -> dict[str, str]:
     return names | hidden
 
 
+def name_delta_tables(table_id: int) -> tuple[str, str]:
+    """Return the names of the DuckDB tables for the keys and the rows of a table's delta."""
+    return f"vol.main.t{table_id}_delta_keys", f"vol.main.t{table_id}_delta_rows"
+
+
+def is_delta_table(name: str) -> bool:
+    return name.endswith(("_delta_keys", "_delta_rows"))
+
+
 def has_row_ids(table: Table) -> bool:
     """Return False if a column of the table hides DuckDB's rowid."""
     return all(name.lower() != "rowid" for name in table.stored_columns)

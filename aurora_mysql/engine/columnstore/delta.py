@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.catalog.duckdb_schema import name_delta_tables, quote
 from aurora_mysql.catalog.model import Table
 
 #: The name of the column that orders changes. No MySQL name ends with a space.
@@ -69,15 +69,6 @@ class Delta:
     @property
     def size_bytes(self) -> int:
         return int(self.keys.get_total_buffer_size() + self.rows.get_total_buffer_size())
-
-
-def name_delta_tables(table_id: int) -> tuple[str, str]:
-    """Return the names of the DuckDB tables for the keys and the rows of a table's delta."""
-    return f"vol.main.t{table_id}_delta_keys", f"vol.main.t{table_id}_delta_rows"
-
-
-def is_delta_table(name: str) -> bool:
-    return name.endswith(("_delta_keys", "_delta_rows"))
 
 
 def add_step(table: pa.Table, step: int) -> pa.Table:

@@ -14,10 +14,10 @@ from dataclasses import replace
 
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.catalog.duckdb_schema import name_delta_tables, quote
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
-from aurora_mysql.engine.columnstore.delta import STEP, Delta, name_delta_tables
+from aurora_mysql.engine.columnstore.delta import STEP, Delta
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import StorageError

@@ -9,10 +9,9 @@ from __future__ import annotations
 import time
 from collections import Counter
 
-from aurora_mysql.catalog.duckdb_schema import list_lookup_keys, quote, stored_names
+from aurora_mysql.catalog.duckdb_schema import is_delta_table, list_lookup_keys, quote, stored_names
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
-from aurora_mysql.engine.columnstore.delta import is_delta_table
 
 #: A transaction that predates a change of indexes blocks checkpoints. One of this age may stay open for hours.
 _LONG_READ_S = 10.0

@@ -16,10 +16,10 @@ from dataclasses import dataclass
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, has_row_ids, key_column_name, quote
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, has_row_ids, key_column_name, name_delta_tables, quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
-from aurora_mysql.engine.columnstore.delta import Delta, name_delta_tables
+from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
