@@ -33,7 +33,7 @@ class BatchSize(NamedTuple):
 
 
 def measure_commit(commit: Commit) -> int:
-    """Return the approximate size of a commit's rows. The redo of a large one is compressed, and so is no guide."""
+    """Return the approximate size of a commit's rows. The redo of a large one is compressed, so it is not used."""
     return sum(map(measure_change, commit.changes)) if is_large(commit) else commit.size_bytes
 
 

@@ -49,7 +49,7 @@ class _ColumnarChanges:
 
 @dataclass(frozen=True, slots=True)
 class TableStates:
-    """What the applier knows about the tables between two transactions."""
+    """Holds the state of the tables that the applier keeps between two transactions."""
 
     indexes: LocalIndexes
     sorted_keys: SortedKeys

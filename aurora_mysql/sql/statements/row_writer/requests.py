@@ -186,7 +186,7 @@ class RowWriter:
                 raise
             self.ctx.warn("Warning", error.errno, error.message)
             return native.skip_row()
-        if name == "pause":  # The writer has worked for milliseconds, and will probably go on.
+        if name == "pause":  # The writer has worked for milliseconds, and probably has more rows.
             return await run_on_worker(self.tx, self.writer.table, native.resume)
         if self._links is not None and name in ("fire", "store"):
             self._links.refresh(native, self.ctx)
