@@ -37,7 +37,7 @@ from aurora_mysql.engine.columnstore.row_widths import VECTOR_ROWS, RowWidths
 from aurora_mysql.engine.columnstore.snapshot import describe
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_all
+from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_batches
 from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.redo.batch import CommitBatch
@@ -243,7 +243,7 @@ class RestoredFile:
         return bool(self._connection.execute(query).fetchall())
 
     def look_up(self, table: Table, keys: Sequence[Key]) -> Iterator[Row]:
-        """Yield the rows of `table` that have one of the `keys`. Raises like :meth:`rows`."""
+        """Yield the rows of `table` that have one of the `keys`, some perhaps twice. Raises like :meth:`rows`."""
         self._refuse_incomplete(table)
         layout = ArrowLayout(table)
         names = ", ".join(f"t.{quote(column.name)}" for column in table.columns)
@@ -254,11 +254,11 @@ class RestoredFile:
             query = f"SELECT {names} FROM main.{table.physical_name} t, wanted_keys k WHERE {match}"
             while True:
                 try:
-                    rows = fetch_all(self._connection.execute(query))
+                    for rows in fetch_batches(self._connection.execute(query)):
+                        yield from rows
                     break
                 except duckdb.Error as error:
                     self._raise_limit(table, error)
-            yield from rows
             self._connection.unregister("wanted_keys")
 
     def count_rows(self, table: Table) -> int:

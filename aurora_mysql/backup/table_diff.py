@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import repeat
@@ -19,6 +20,8 @@ _PARTITIONS = 256
 _ENTRY_BYTES = 500
 #: The changes that undo the rows have about this size, because each is loaded whole.
 _CHANGE_BYTES = 4 << 20
+#: The old rows that a lookup finds stay in memory up to this size.
+_MAX_FOUND_BYTES = 64 << 20
 #: Stands for an old row that the redo lacks. Unlike a plain object, it keeps its identity when it is pickled.
 _UNKNOWN: Any = ...
 
@@ -72,11 +75,24 @@ class TableDiff:
         """Get the old rows that the redo lacks from `look_up`. A key for which it returns no row did not exist."""
         for blocks, images in self._read_partitions():
             if unknown := [key for key, (old, _) in images.items() if old is _UNKNOWN]:
-                found = {self._keys.row_key(row): row for row in look_up(unknown)}
+                if (found := self._collect(look_up(unknown), is_limited=not blocks)) is None:
+                    self.spill()
+                    return self.load_old_rows(look_up)
                 images.update((key, (found.get(key), images[key][1])) for key in unknown)
                 if blocks:
                     blocks[:] = [self._file.append(pickle.dumps(images))]
         self.has_unknown_rows = False
+
+    def _collect(self, rows: Iterable[Row], *, is_limited: bool) -> dict[Key, Row] | None:
+        """Return the rows by their keys, or None if they are so large that the keys must be partitioned first."""
+        found = {}
+        size_bytes = 0
+        for row in rows:
+            found[self._keys.row_key(row)] = row
+            size_bytes += sum(map(sys.getsizeof, row))
+            if is_limited and size_bytes > _MAX_FOUND_BYTES:
+                return None
+        return found
 
     def list_undo_changes(self) -> Iterator[TableChange]:
         """Yield the changes that restore the old rows."""

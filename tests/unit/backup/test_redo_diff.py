@@ -100,6 +100,24 @@ def test_missing_before_images_are_looked_up(memory_bytes, tmp_path, monkeypatch
     assert [row for change in changes for row in change.before.deletes] == [(1, "newer")]
 
 
+def test_large_old_rows_are_looked_up_by_partitions(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("aurora_mysql.backup.table_diff._MAX_FOUND_BYTES", 10_000)
+    touched = RedoDiff(catalog(A), tmp_path)
+    touched.feed(commit(dict.fromkeys(range(1000), (None, None)), known=False))
+    returned_rows = []
+
+    def look_up(keys):
+        returned_rows.append(0)
+        for (key,) in keys:
+            returned_rows[-1] += 1
+            yield key, "x" * 1000
+
+    touched.tables[1].load_old_rows(look_up)
+    assert max(returned_rows) < 20
+    restored = [row for change in touched.tables[1].list_undo_changes() for row in change.upserts]
+    assert sorted(restored) == [(key, "x" * 1000) for key in range(1000)]
+
+
 def test_dropped_tables_are_not_tracked() -> None:
     touched = RedoDiff(catalog(A))
     touched.feed(commit({1: (None, "x")}, table_id=2))
