@@ -190,3 +190,16 @@ def test_the_copy_of_a_few_large_rows_is_created_before_the_scan(session, monkey
     query(session, "ALTER TABLE t FORCE")
     assert events == ["create", "scan"]
     assert query(session, "SELECT COUNT(*), SUM(LENGTH(text)) FROM t") == [(50, 500_000)]
+
+
+def test_a_copy_of_wide_rows_begins_after_their_scan_has_ended(server, session, monkeypatch):
+    monkeypatch.setattr(batches, "BATCH_ROWS", 10)
+    size = server.services.engine.options.memory_limit_bytes // 7000
+    query(session, "ALTER TABLE t MODIFY text LONGTEXT")
+    query(session, f"INSERT INTO t SELECT n, n, REPEAT('x', {size}) FROM n WHERE n < 150")
+    events, fetch, write = [], batches.TableScan._fetch, HiddenTable.write
+    monkeypatch.setattr(batches.TableScan, "_fetch", lambda *args: events.append("fetch") or fetch(*args))
+    monkeypatch.setattr(HiddenTable, "write", lambda *args, **more: events.append("write") or write(*args, **more))
+    query(session, "ALTER TABLE t MODIFY v BIGINT")
+    assert events == sorted(events) and events.count("write") > 1
+    assert query(session, "SELECT COUNT(*), SUM(v), MIN(LENGTH(text)) FROM t") == [(150, 11175, size)]

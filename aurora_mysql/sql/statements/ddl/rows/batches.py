@@ -219,6 +219,8 @@ async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIter
     # DuckDB rounds its buffers up to a power of two.
     scan_bytes = min(_SCANNED_ROWS * options.duckdb_threads * row_bytes, total_bytes) * 2
     is_wide_table = _SCANNED_ROWS * row_bytes > options.memory_limit_bytes // 8
+    # An ordered scan ends before its first batch, so its vectors and those of the applier are not in memory together.
+    is_ordered |= _SCANNED_ROWS * engine.table_sizes.estimate_row_bytes(table) > options.memory_limit_bytes // 2
     async with _reserving_memory(run, scan_bytes if is_wide_table else 0):
         await engine.apply_queue.wait(engine.visible_lsn)
         begin = partial(open_snapshot, engine.column_store, 0, (), engine.catalog)
