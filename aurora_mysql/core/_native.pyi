@@ -687,11 +687,14 @@ class RedoSender:
 
 @final
 class RowSpool:
-    """Sorts rows by the columns `order`, on disk beyond `memory_bytes`. Raises the errors of `spill_error`."""
+    """Sorts rows by the columns `order`, on disk beyond `memory_bytes`. Raises the errors of `spill_error`.
+
+    If `is_keyed`, it instead sorts by the last column, which it removes from the rows.
+    """
 
     is_spilled: bool
 
-    def __init__(self, directory: Path, memory_bytes: int, order: Sequence[int]) -> None: ...
+    def __init__(self, directory: Path, memory_bytes: int, order: Sequence[int], is_keyed: bool) -> None: ...
     def __len__(self) -> int: ...
     def add_rows(self, rows: Rows) -> None: ...
     def add_arrays(self, arrays: Sequence[object], are_decimal: Sequence[bool]) -> None:

@@ -138,6 +138,7 @@ SMOKE = (
     "tests/cluster/test_object_store.py",
     "tests/cluster/test_released_bucket.py::test_released_bucket_is_restored[40827a3/sealed.tar.zst-last]",
     "tests/cluster/test_restore.py::test_restore_snapshot_and_clone_under_load",
+    "tests/unit/replicas/test_store_transfer.py::test_a_clone_gets_no_state_that_is_later_than_itself",
     "tests/unit/storage/cache/test_block_file.py",  # the disk cache's test with a cluster needs SeaweedFS
     # Security
     "tests/clients/test_protocol_clients.py::test_login_over_tls_with_a_verified_certificate",

@@ -141,14 +141,15 @@ async def query_for_write(
     latest: bool = False,
     relations: Mapping[str, pa.Table] | None = None,
     order: Sequence[int] = (),
+    is_keyed: bool = False,
 ) -> WriteInput:
-    """Run :func:`run_query` for a result that may be large, and sort it by the columns `order`. Raises 1114."""
+    """Run :func:`run_query` for a result that may be large, and sort it as `RowSpool` does. Raises 1114."""
 
     def run(cursor: duckdb.DuckDBPyConnection) -> WriteInput:
-        relation, spool = _relation(cursor, sql, params), create_spool(tx.engine, order)
+        relation = _relation(cursor, sql, params)
+        spool = create_spool(tx.engine, order, is_keyed=is_keyed)
         types = [str(kind) for kind in relation.types]
-        has_strings = "VARCHAR" in types or "BLOB" in types
-        fetched_rows = min(count_fetched_rows(tx, tables if has_strings else ()), STREAM_BATCH_ROWS)
+        fetched_rows = _limit_fetch(relation, STREAM_BATCH_ROWS, wide_rows)
         if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
             are_decimal = [kind.startswith("DECIMAL") for kind in types]
             with relation.to_arrow_reader(fetched_rows) as reader:
@@ -163,6 +164,7 @@ async def query_for_write(
                 spool.add_rows(Rows(convert_fetched(rows, types)))
         return unpack_if_small(spool)
 
+    wide_rows = count_fetched_rows(tx, tables)
     async with open_cursor(tx, sql, params, tables, latest, relations) as cursor:
         return await call_duckdb(tx, cursor, run)
 
@@ -228,6 +230,7 @@ async def query_encoded(
     cursor = await reading.__aenter__()
     loop = asyncio.get_running_loop()
     readers = ExitStack()
+    wide_rows = count_fetched_rows(tx, tables)
 
     def step(reader: pa.RecordBatchReader) -> _T | None:
         if (batch := read_arrow_batch(reader)) is None:
@@ -235,7 +238,8 @@ async def query_encoded(
         return encode(batch) if batch.num_rows else step(reader)
 
     def start(cursor: duckdb.DuckDBPyConnection) -> tuple[pa.RecordBatchReader, _T | None, _T | None]:
-        reader = readers.enter_context(_relation(cursor, sql, params).to_arrow_reader(batch_rows))
+        relation = _relation(cursor, sql, params)
+        reader = readers.enter_context(relation.to_arrow_reader(_limit_fetch(relation, batch_rows, wide_rows)))
         first = step(reader)
         second = None if first is None else step(reader)
         if second is None:
@@ -366,6 +370,12 @@ def _bind_value(column: Column, number: int, value: Any) -> tuple[str, object]:
 def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[object]) -> duckdb.DuckDBPyRelation:
     query, unbound = prepare_query(cursor, sql, params)
     return cursor.sql(query, params=unbound)
+
+
+def _limit_fetch(relation: duckdb.DuckDBPyRelation, usual_rows: int, wide_rows: int) -> int:
+    """Return how many rows to fetch at a time. The tables' rows can widen the result only if it has strings."""
+    is_limited = wide_rows < usual_rows and any(str(kind) in ("VARCHAR", "BLOB") for kind in relation.types)
+    return wide_rows if is_limited else usual_rows
 
 
 async def _no_batches() -> AsyncIterator[Never]:

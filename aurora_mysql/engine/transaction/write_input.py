@@ -36,8 +36,8 @@ _MIN_FETCHED_ROWS = 16
 _MAX_OWN_ROW_BYTES = 64 << 10
 
 
-def create_spool(engine: EngineState, order: Sequence[int] = ()) -> RowSpool:
-    return RowSpool(engine.directory, SPOOL_BYTES, order)
+def create_spool(engine: EngineState, order: Sequence[int] = (), *, is_keyed: bool = False) -> RowSpool:
+    return RowSpool(engine.directory, SPOOL_BYTES, order, is_keyed)
 
 
 def count_fetched_rows(tx: Transaction, tables: Sequence[Table]) -> int:

@@ -32,6 +32,8 @@ class DuckDBQuery:
     exact: DuckDBQuery | None = None
     #: The SQL and the parameters of a query that counts the rows that OFFSET skips.
     skipped_count: tuple[str, list[ParamSource]] | None = None
+    #: The SQL and the parameters of the same query for a caller that sorts the rows itself, by a further column.
+    keyed: tuple[str, list[ParamSource]] | None = None
 
 
 @dataclass(slots=True)
@@ -57,7 +59,9 @@ class DeferredQuery:
         if sort := written.optional_sort:  # It sorts by columns, so both forms have the same parameters.
             sort = sort._replace(unsorted_sql=builder.finish(sort.unsorted_sql)[0])
         skipped_count = self._lower_skipped_count() if exact is None else exact.skipped_count
-        return DuckDBQuery(sql, sources, builder.narrowed, frozenset(builder.assumed), sort, exact, skipped_count)
+        keyed = builder.finish(written.keyed_sql) if written.keyed_sql else None
+        assumed = frozenset(builder.assumed)
+        return DuckDBQuery(sql, sources, builder.narrowed, assumed, sort, exact, skipped_count, keyed)
 
     def _lower_skipped_count(self) -> tuple[str, list[ParamSource]] | None:
         if self.query.offset is None or self.query.limit is None:

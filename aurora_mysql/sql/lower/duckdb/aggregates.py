@@ -14,6 +14,7 @@ from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     collated_sql,
     group_key,
+    make_sort_term,
     needs_group_key,
     sort_key,
     string_sort_key,
@@ -33,7 +34,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 from aurora_mysql.sql.lower.duckdb.facts import SESSION, WARN, replace_warnings
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import BlockSql
-from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes, write_order_by
+from aurora_mysql.sql.lower.duckdb.order_terms import combine_as_bytes, write_order_by
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
@@ -171,7 +172,7 @@ def _write_group_concat(node: GroupConcat, args: list[TypedSql], block: BlockSql
     items = [replace(e) if e.branch_text else e for e in args[: node.width]]
     value = as_string(items[0]) if len(items) == 1 else f"({' || '.join(map(as_string, items))})"
     ordered = zip(args[node.width :], node.order, strict=True)
-    keys = [SortTerm(sort_key(e), item.descends) for e, item in ordered if e.type.kind != "null"]
+    keys = [make_sort_term(e, item.descends) for e, item in ordered if e.type.kind != "null"]
     is_plain = len(items) == 1 and not (items[0].type.kind == "string" and needs_group_key(items[0]))
     if not node.is_distinct:
         order = write_order_by([*keys, *block.list_read_order()])
@@ -180,7 +181,7 @@ def _write_group_concat(node: GroupConcat, args: list[TypedSql], block: BlockSql
         sql = _join_sorted_distinct(items[0], separator)
     else:
         # DuckDB can order a DISTINCT aggregate only by its own argument, so a UDF keeps the first of equal rows.
-        own_keys = [SortTerm(sort_key(i)) for i in items if i.type.kind != "null" and not i.is_literal]
+        own_keys = [make_sort_term(i) for i in items if i.type.kind != "null" and not i.is_literal]
         lists = (
             f"list({one}{block.write_read_order()}) FILTER (WHERE {value} IS NOT NULL)"
             for one in (value, combine_as_bytes(own_keys), combine_as_bytes([*keys, *own_keys]))

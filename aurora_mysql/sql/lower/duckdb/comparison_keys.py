@@ -14,6 +14,7 @@ from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm
 from aurora_mysql.sql.type_rules.collations import (
     CONNECTION_COLLATION,
     NONE,
@@ -113,6 +114,10 @@ def sort_key(e: TypedSql) -> str:
     if e.type.kind == "string":
         return as_number(e).sql if e.type.is_enum_or_set else string_sort_key(e)
     return f"my_json_order({as_json(e)})" if e.type.kind == "json" else zero_dates.sort_key(e.sql, e.type.kind)
+
+
+def make_sort_term(e: TypedSql, descends: bool = False) -> SortTerm:
+    return SortTerm(sort_key(e), descends, is_interval=e.type.kind == "time")
 
 
 def apply_collation(e: TypedSql, name: str) -> TypedSql:

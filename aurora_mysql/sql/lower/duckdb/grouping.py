@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupedColumn, GroupKey, RollupFlags
 from aurora_mysql.sql.bound_tree.tree import Block
-from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql, group_key, needs_group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import (
+    bytewise,
+    collated_sql,
+    group_key,
+    make_sort_term,
+    needs_group_key,
+)
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, round_to_display_scale, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import GroupSql
@@ -40,7 +46,7 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
         group.values.append(TypedSql(first, e.type) if needs_group_key(e) else value)
         group.values[-1].facts = lowering.known[node].facts
         if grouping.rollup:
-            group.totals_order += [SortTerm(f"GROUPING({key})"), SortTerm(sort_key(group.values[-1]))]
+            group.totals_order += [SortTerm(f"GROUPING({key})"), make_sort_term(group.values[-1])]
         if not (is_redundant := node.origin in grouping.redundant):
             listed.append(key)
         if node.origin is not None and not is_repeated:

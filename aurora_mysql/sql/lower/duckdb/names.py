@@ -37,6 +37,8 @@ class QuerySql:
     #: The terms over its output that restore the order of its rows (see `export_order`).
     order: Sequence[SortTerm] = ()
     optional_sort: OptionalSort | None = None
+    #: For a sorted query whose rows may be wide: the result of `write_keyed_query`.
+    keyed_sql: str = ""
 
     def read_columns(self, alias: str) -> list[TypedSql]:
         """Return the columns as those of the table `alias`."""

@@ -11,6 +11,8 @@ class SortTerm(NamedTuple):
 
     key: str | int
     descends: bool = False
+    #: DuckDB compares two INTERVALs by their durations, but their sort keys field by field.
+    is_interval: bool = False
 
     @property
     def direction(self) -> str:
@@ -18,11 +20,11 @@ class SortTerm(NamedTuple):
 
     def qualify(self, alias: str) -> SortTerm:
         """Return the term for a key that is a column of the table `alias`."""
-        return SortTerm(f"{alias}.{self.key}", self.descends)
+        return self._replace(key=f"{alias}.{self.key}")
 
     def inline(self, items: Sequence[str]) -> SortTerm:
         """Return the term with the SQL of a select item in place of its number."""
-        return SortTerm(items[self.key - 1], self.descends) if isinstance(self.key, int) else self
+        return self._replace(key=items[self.key - 1]) if isinstance(self.key, int) else self
 
 
 def write_order_by(terms: Sequence[SortTerm]) -> str:
@@ -32,7 +34,8 @@ def write_order_by(terms: Sequence[SortTerm]) -> str:
 
 def combine_terms(terms: Sequence[SortTerm]) -> str:
     """Return the SQL of one value that sorts like all of `terms`."""
-    parts = (f"{term.key}, '{term.direction}'" for term in terms)
+    keys = (f"epoch_us({term.key})" if term.is_interval else term.key for term in terms)
+    parts = (f"{key}, '{term.direction}'" for key, term in zip(keys, terms, strict=True))
     return f"create_sort_key({', '.join(parts)})"
 
 
@@ -44,6 +47,6 @@ def combine_as_bytes(terms: Sequence[SortTerm], rank: int = 0) -> str:
 def order_by_first_row(terms: Sequence[SortTerm], *, is_plain_key: bool = False) -> list[SortTerm]:
     """Return the terms that sort groups by their first rows. `is_plain_key` if `terms` are integers and never NULL."""
     if len(terms) == 1 and is_plain_key:
-        key, descends = terms[0]
+        key, descends, _ = terms[0]
         return [SortTerm(f"{'max' if descends else 'min'}({key})", descends)]
     return [SortTerm(f"min({combine_terms(terms)})")] if terms else []

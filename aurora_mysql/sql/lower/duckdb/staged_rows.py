@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from aurora_mysql.sql.bound_tree.queries import BoundTable
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import RelationSql
-from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm
 
 
 def stage_rows(lowering: Lowering, tables: Sequence[BoundTable], rows: str, alias: str, *more_items: str) -> str:
@@ -24,7 +23,7 @@ def stage_rows(lowering: Lowering, tables: Sequence[BoundTable], rows: str, alia
             sql, key, text = (one and f"{alias}.{select(one)}" for one in (old.sql, old.key_sql, old.text_sql))
             names.columns[column] = old._replace(sql=sql, key_sql=key, text_sql=text)
         relation = names.relations[table.relation]
-        order = [SortTerm(select(f"{relation.alias}.{key}"), descends) for key, descends in relation.order]
+        order = [term._replace(key=select(f"{relation.alias}.{term.key}")) for term in relation.order]
         if relation.has_level:
             items.append(f"{relation.alias}.lvl")
         names.relations[table.relation] = RelationSql(alias, order, relation.has_level)

@@ -26,6 +26,7 @@ from aurora_mysql.engine.transaction.queries import (
 )
 from aurora_mysql.engine.transaction.read_view import begins_with_newest, sees_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery, TargetQuery
@@ -150,7 +151,8 @@ class SelectPlan:
         if (sort := query.optional_sort) is None:
             return
         if math.prod([await self.services.engine.table_sizes.rows(one) for one in sort.scanned]) > MAX_SORTED_JOIN_ROWS:
-            query.sql, query.optional_sort = sort.unsorted_sql, None
+            query.sql = sort.unsorted_sql
+            query.optional_sort = query.keyed = None
 
     async def _expects_many_rows(self, tx: Transaction) -> bool:
         """Return True if the last result, or else the table sizes, justify the setup cost of Arrow batches."""
@@ -177,23 +179,44 @@ class SelectPlan:
         await self._lock_rows(ctx, tx, params)
         if (found := await self._try_rows(ctx, tx, params)) is not None:
             return found
-        await self._drop_large_sort()
         try:
-            rows = await query_for_write(
-                tx,
-                select.sql,
-                bind_sources(select.sources, ctx, tx, params, later=True),
-                tables=select.tables,
-                latest=self.latest,
-                relations=await load_system_tables(select.relations, ctx, self.services, params),
-            )
+            rows = await self._read_into_spool(ctx, tx, params)
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error
-        if (stale := self._staleness_error(tx, newest=False)) is not None:
-            raise stale
-        self._record_rows(ctx, params, len(rows))
         assert self.columns is not None
         return rows if isinstance(rows, RowSpool) else ResultSet(self.columns, rows)
+
+    async def _read_into_spool(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], *, newest: bool = False
+    ) -> WriteInput:
+        """Run the query in DuckDB, and if possible let the spool sort the rows, which it does in bounded memory."""
+        await self._drop_large_sort()
+        select = self.select
+        keyed = select.lower().keyed
+        sql, sources = keyed or (select.sql, select.sources)
+        rows = await query_for_write(
+            tx,
+            sql,
+            bind_sources(sources, ctx, tx, params, later=True),
+            tables=select.tables,
+            latest=self.latest or newest,
+            relations=await load_system_tables(select.relations, ctx, self.services, params),
+            is_keyed=keyed is not None,
+        )
+        if (stale := self._staleness_error(tx, newest)) is not None:
+            raise stale
+        self._record_rows(ctx, params, len(rows))
+        return rows
+
+    def _sorts_wide_rows(self, tx: Transaction) -> bool:
+        """Return True if a client's result should pass through a spool. DuckDB's sort holds 20,000 rows or more."""
+        select = self.select
+        return select.lower().keyed is not None and not select.stored_calls and has_wide_rows(tx, select.tables)
+
+    async def _run_sorted_in_spool(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet:
+        rows = await self._read_into_spool(ctx, tx, params, newest=self._avoids_view(tx))
+        assert self.columns is not None
+        return ResultSet(self.columns, rows if isinstance(rows, list) else read_batches(rows))
 
     async def _run_encoded(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], may_offload: bool
@@ -203,6 +226,8 @@ class SelectPlan:
         assert columns is not None
         await self._drop_large_sort()
         stream = None
+        if self._sorts_wide_rows(tx) and not (may_offload and (self.last_rows or 0) < STREAM_BATCH_ROWS):
+            return await self._run_sorted_in_spool(ctx, tx, params)
         if may_offload:
             stream = await try_offload(select, columns, self.services, ctx, tx, params)
         newest = stream is not None or self._avoids_view(tx)
@@ -298,6 +323,8 @@ class SelectPlan:
         select, columns = self.select, self.columns
         assert columns is not None
         await self._drop_large_sort()
+        if self._sorts_wide_rows(tx):
+            return await self._run_sorted_in_spool(ctx, tx, params)
         relations = await load_system_tables(select.relations, ctx, self.services, params)
         newest = self._avoids_view(tx)
         start = partial(

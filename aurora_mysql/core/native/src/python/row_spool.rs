@@ -25,6 +25,8 @@ struct Spool {
     memory_bytes: usize,
     /// The columns by which the rows are sorted. Ties stay in their order.
     order: Vec<usize>,
+    /// The last value of each added row is its sort key, and no part of the row.
+    is_keyed: bool,
     count: usize,
     size_bytes: usize,
     key: Vec<u8>,
@@ -35,8 +37,14 @@ struct Spool {
 }
 
 impl Spool {
-    fn push(&mut self, row: &[u8]) -> io::Result<()> {
+    fn push(&mut self, mut row: &[u8]) -> io::Result<()> {
         self.key.clear();
+        if self.is_keyed {
+            let mut values = Values(row);
+            let last = std::iter::from_fn(|| values.next_encoded()).last().unwrap_or_default();
+            key::append_unchecked(&mut self.key, Values(last).next().unwrap_or(Value::Null));
+            row = &row[..row.len() - last.len()];
+        }
         for &at in &self.order {
             key::append_unchecked(&mut self.key, Values(row).nth(at).unwrap_or(Value::Null));
         }
@@ -85,9 +93,10 @@ pub struct RowSpool(Mutex<Spool>);
 #[pymethods]
 impl RowSpool {
     #[new]
-    fn new(directory: PathBuf, memory_bytes: usize, order: Vec<usize>) -> Self {
+    fn new(directory: PathBuf, memory_bytes: usize, order: Vec<usize>, is_keyed: bool) -> Self {
         let mut spool = Spool::default();
         (spool.directory, spool.memory_bytes, spool.order) = (directory, memory_bytes, order);
+        spool.is_keyed = is_keyed;
         Self(Mutex::new(spool))
     }
 

@@ -45,6 +45,8 @@ def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
         result.sql, result.row = clause + result.sql, None
         if sort := result.optional_sort:
             result.optional_sort = sort._replace(unsorted_sql=clause + sort.unsorted_sql)
+        if result.keyed_sql:
+            result.keyed_sql = clause + result.keyed_sql
     return result
 
 

@@ -16,10 +16,11 @@ from aurora_mysql.sql.bound_tree.queries import (
 )
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.columns import read_column
-from aurora_mysql.sql.lower.duckdb.comparison_keys import needs_sort_key, sort_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import make_sort_term, needs_sort_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import BlockSql, OptionalSort, QuerySql, RelationSql
-from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes, order_by_first_row, write_order_by
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.lower.duckdb.queries.tables import name_columns
 from aurora_mysql.sql.plan.joins import BlockPlan
@@ -31,7 +32,8 @@ _MAX_LIMIT = 2**62 - 1
 
 def lower_sort_key(lowering: Lowering, key: SortKey) -> SortTerm:
     e = lowering.lower(key.value)
-    return SortTerm(sort_key(e) if key.position is None or needs_sort_key(e) else key.position + 1, key.descends)
+    term = make_sort_term(e, key.descends)
+    return term if key.position is None or needs_sort_key(e) else term._replace(key=key.position + 1)
 
 
 def lower_order(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[SortTerm]:
@@ -51,7 +53,7 @@ def list_read_order(lowering: Lowering, select: BoundSelect) -> list[SortTerm]:
             break
         relation = lowering.names.relations[table.relation]
         if position != tree.ROW_NUMBER:
-            terms.append(SortTerm(sort_key(read_column(lowering, table.columns[position])), descends))
+            terms.append(make_sort_term(read_column(lowering, table.columns[position]), descends))
         elif relation.order or table.relation.is_single_row:
             terms += [term.qualify(relation.alias) for term in relation.order]
         else:
@@ -66,7 +68,7 @@ def list_ties(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[
     if select.ties is Ties.TOTALS:
         return _sort_totals(block)
     if select.ties is Ties.GROUP_KEYS:
-        return [SortTerm(sort_key(lowering.lower(e))) for e in select.group_values]
+        return [make_sort_term(lowering.lower(e)) for e in select.group_values]
     terms, table = list_read_order(lowering, select), select.sources
     if select.group is None:
         return terms
@@ -88,11 +90,18 @@ def export_order(terms: Sequence[SortTerm]) -> tuple[list[str], list[SortTerm]]:
     sort keys, as hidden columns, and the outer query sorts by them again.
     """
     items, exported = [], []
-    for number, (key, descends) in enumerate(terms, 1):
-        if isinstance(key, str):
-            items.append(f"{key} AS sort_key{number}")
-        exported.append(SortTerm(f"sort_key{number}" if isinstance(key, str) else f"c{key}", descends))
+    for number, term in enumerate(terms, 1):
+        if isinstance(term.key, str):
+            items.append(f"{term.key} AS sort_key{number}")
+        exported.append(term._replace(key=f"sort_key{number}" if isinstance(term.key, str) else f"c{term.key}"))
     return items, exported
+
+
+def write_keyed_query(columns: Sequence[TypedSql], items: str, clauses: str, terms: Sequence[SortTerm]) -> str:
+    """Return a query that doesn't sort by `terms`, but has their sort key as a further column."""
+    sort_keys, exported = export_order(terms)
+    selected = ", ".join([*(e.sql for e in columns), combine_as_bytes(exported)])
+    return f"SELECT {selected} FROM (SELECT {', '.join([items, *sort_keys])}{clauses}) AS keyed_rows"
 
 
 def find_optional_sort(plan: BlockPlan, unsorted_sql: str) -> OptionalSort | None:

@@ -16,7 +16,12 @@ from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, Grou
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
-from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, has_matching_collation, needs_group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import (
+    group_key,
+    has_matching_collation,
+    make_sort_term,
+    needs_group_key,
+)
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
 from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
 from aurora_mysql.sql.lower.duckdb.lowering import SUBQUERY_NODES, Lowering
@@ -30,6 +35,7 @@ from aurora_mysql.sql.lower.duckdb.queries.order import (
     lower_order,
     lower_sort_key,
     write_count,
+    write_keyed_query,
     write_limit,
 )
 from aurora_mysql.sql.lower.duckdb.queries.tables import list_row_keys, lower_sources
@@ -182,6 +188,9 @@ class _SelectWriter:
         else:
             if terms and select.is_top and not (explicit or select.group or select.reads.limit or limit):
                 query.optional_sort = find_optional_sort(lowering.names.planner.plan(select.reads), query.sql)
+            has_strings = select.is_top and any(e.type.textual for e in self._columns)
+            if terms and has_strings and not (limit or select.group or select.reads.windows):
+                query.keyed_sql = write_keyed_query(self._columns, items, clauses, terms)
             query.sql += write_order_by(terms) + limit
         return query
 
@@ -211,7 +220,7 @@ class _SelectWriter:
             return ""
         if any(isinstance(part, (BoundWindow, *SUBQUERY_NODES)) for e in select.items for part in e.walk()):
             return ""
-        if any(isinstance(key, int) and select.items[key - 1].origin is None for key, _ in terms):
+        if any(isinstance(term.key, int) and select.items[term.key - 1].origin is None for term in terms):
             return ""
         order_by = write_order_by([term.inline(self._items) for term in terms])
         return f"(SELECT *{clauses}{order_by}) AS {self._lowering.names.relations[table.relation].alias}"
@@ -245,7 +254,7 @@ class _SelectWriter:
                 sql += write_order_by(first if select.group or select.reads.windows else first[-len(ties) :])
             visible = [f"distinct_rows.{e.sql}" for e in self._columns]
             sql = f"SELECT {', '.join([*visible, *sort_keys])} FROM ({sql}) AS distinct_rows"
-            terms += map(SortTerm, visible)
+            terms += [SortTerm(f"distinct_rows.{e.sql}", is_interval=e.type.kind == "time") for e in self._columns]
         elif any(needs_keys or isinstance(term.key, str) for term in terms):
             sql = f"SELECT {', '.join(['*', *sort_keys])} FROM ({sql}) AS distinct_rows"
         sql += write_order_by(terms) + write_limit(self._lowering.builder, select)
@@ -258,18 +267,18 @@ class _SelectWriter:
             for column, e in zip(columns, self._columns, strict=True):
                 lowering.names.columns[column] = ColumnSql(f"distinct_rows.{e.sql}", e.collated)
             with lowering.builder.numbering_rows(_write_row_number(())):
-                return SortTerm(sort_key(lowering.lower(value)), key.descends)
+                return make_sort_term(lowering.lower(value), key.descends)
         term = lower_sort_key(lowering, key)
         if key.position is None:
             return self._hide(term)
         if isinstance(term.key, int):
             return term
         e = self._columns[key.position]
-        return SortTerm(sort_key(TypedSql(f"distinct_rows.{e.sql}", e.type, e.collated)), key.descends)
+        return make_sort_term(TypedSql(f"distinct_rows.{e.sql}", e.type, e.collated), key.descends)
 
     def _hide(self, term: SortTerm) -> SortTerm:
         self._hidden.append(term)
-        return SortTerm(f"distinct_rows.o{len(self._hidden)}", term.descends)
+        return term._replace(key=f"distinct_rows.o{len(self._hidden)}")
 
     def _write_distinct_on(self) -> str:
         """Return the DISTINCT ON clause that compares the select items as MySQL does."""

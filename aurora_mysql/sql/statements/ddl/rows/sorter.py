@@ -18,18 +18,18 @@ class BatchSorter:
     """
 
     def __init__(self, engine: Engine, schema: pa.Schema) -> None:
-        self._spool, self._schema = create_spool(engine, order=[0]), schema
+        self._spool, self._schema = create_spool(engine, is_keyed=True), schema
 
     def add(self, keys: pa.Array, rows: pa.RecordBatch) -> None:
         arrays = [array.view(_get_raw_type(array.type)).cast(pa.binary()) for array in rows.columns]
-        self._spool.add_arrays([keys, *arrays], [False] * (1 + len(arrays)))
+        self._spool.add_arrays([*arrays, keys], [False] * (1 + len(arrays)))
 
     def read(self, max_rows: int) -> Iterator[pa.RecordBatch]:
         """Yield all rows in order, at most `max_rows` at a time."""
-        start, described = 0, json.dumps(["binary"] * (1 + len(self._schema)))
+        start, described = 0, json.dumps(["binary"] * len(self._schema))
         while rows := self._spool.read(start, max_rows):
             start, arrays = start + len(rows), []
-            for kind, (buffers, _) in zip(self._schema.types, rows.build_arrays(described)[1:], strict=True):
+            for kind, (buffers, _) in zip(self._schema.types, rows.build_arrays(described), strict=True):
                 raw = pa.Array.from_buffers(pa.binary(), len(rows), list(map(pa.py_buffer, buffers)))
                 arrays.append(raw.cast(_get_raw_type(kind)).view(kind))
             yield pa.record_batch(arrays, schema=self._schema)
