@@ -31,6 +31,7 @@ from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.role_changes import RoleChanges
 from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.instance.ticker import Ticker
+from aurora_mysql.cluster.instance.write_back import write_back_growth
 from aurora_mysql.cluster.process.heartbeat import HeartbeatSender
 from aurora_mysql.cluster.process.issued_certificate import follow_issued_certificate
 from aurora_mysql.cluster.process.rpc import ControlServer
@@ -140,7 +141,7 @@ class Instance:
         await self._requests.reload_settings()  # changes before the registration were not announced to this process
         self._heartbeat.start()
         self._ticker.start()
-        tasks: list[asyncio.Task[None]] = []
+        tasks = [asyncio.create_task(write_back_growth(context.directory.instance(context.spec.id), context.idleness))]
         try:
             await self._start()
             context.directory.register_process(context.spec.id, control_port, link_port=self._routing.port)
