@@ -689,7 +689,7 @@ class RedoSender:
 class RowSpool:
     """Sorts rows by the columns `order`, on disk beyond `memory_bytes`. Raises the errors of `spill_error`.
 
-    If `is_keyed`, it instead sorts by the last column, which it removes from the rows.
+    If `is_keyed`, it instead sorts by the first column, which it removes from the rows.
     """
 
     is_spilled: bool

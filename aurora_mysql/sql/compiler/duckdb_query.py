@@ -32,7 +32,7 @@ class DuckDBQuery:
     exact: DuckDBQuery | None = None
     #: The SQL and the parameters of a query that counts the rows that OFFSET skips.
     skipped_count: tuple[str, list[ParamSource]] | None = None
-    #: The SQL and the parameters of the same query for a caller that sorts the rows itself, by a further column.
+    #: The SQL and the parameters of the same query for a caller that sorts the rows itself, by a leading column.
     keyed: tuple[str, list[ParamSource]] | None = None
 
 

@@ -25,7 +25,7 @@ struct Spool {
     memory_bytes: usize,
     /// The columns by which the rows are sorted. Ties stay in their order.
     order: Vec<usize>,
-    /// The last value of each added row is its sort key, and no part of the row.
+    /// The first value of each added row is its sort key, and no part of the row.
     is_keyed: bool,
     count: usize,
     size_bytes: usize,
@@ -41,9 +41,8 @@ impl Spool {
         self.key.clear();
         if self.is_keyed {
             let mut values = Values(row);
-            let last = std::iter::from_fn(|| values.next_encoded()).last().unwrap_or_default();
-            key::append_unchecked(&mut self.key, Values(last).next().unwrap_or(Value::Null));
-            row = &row[..row.len() - last.len()];
+            key::append_unchecked(&mut self.key, values.next().unwrap_or(Value::Null));
+            row = values.0;
         }
         for &at in &self.order {
             key::append_unchecked(&mut self.key, Values(row).nth(at).unwrap_or(Value::Null));

@@ -98,9 +98,9 @@ def export_order(terms: Sequence[SortTerm]) -> tuple[list[str], list[SortTerm]]:
 
 
 def write_keyed_query(columns: Sequence[TypedSql], items: str, clauses: str, terms: Sequence[SortTerm]) -> str:
-    """Return a query that doesn't sort by `terms`, but has their sort key as a further column."""
+    """Return a query that doesn't sort by `terms`, but has their sort key before its columns."""
     sort_keys, exported = export_order(terms)
-    selected = ", ".join([*(e.sql for e in columns), combine_as_bytes(exported)])
+    selected = ", ".join([combine_as_bytes(exported), *(e.sql for e in columns)])
     return f"SELECT {selected} FROM (SELECT {', '.join([items, *sort_keys])}{clauses}) AS keyed_rows"
 
 

@@ -22,7 +22,7 @@ class BatchSorter:
 
     def add(self, keys: pa.Array, rows: pa.RecordBatch) -> None:
         arrays = [array.view(_get_raw_type(array.type)).cast(pa.binary()) for array in rows.columns]
-        self._spool.add_arrays([*arrays, keys], [False] * (1 + len(arrays)))
+        self._spool.add_arrays([keys, *arrays], [False] * (1 + len(arrays)))
 
     def read(self, max_rows: int) -> Iterator[pa.RecordBatch]:
         """Yield all rows in order, at most `max_rows` at a time."""
