@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import shutil
@@ -64,6 +65,10 @@ lost = store.scrub()
 }
 PUBLISH_AND_SCRUB[FOURTH_RELEASE] = PUBLISH_AND_SCRUB[LAST_RELEASE]
 PRINT_RESULT = "print(lost, [(one.lsn, one.proved) for one in store.all()])"
+FILL_LARGE_TABLE = f"""CREATE TABLE d.n (n INT);
+INSERT INTO d.n VALUES {", ".join(f"({n})" for n in range(400))};
+CREATE TABLE d.{{0}} (id INT PRIMARY KEY, v INT);
+INSERT INTO d.{{0}} SELECT 400 * a.n + b.n, 0 FROM d.n a, d.n b"""
 
 
 def read_files(root: Path) -> dict[Path, tuple[int, int]]:
@@ -161,13 +166,14 @@ def test_no_commit_is_lost_and_sessions_survive(
 @needs_programs("git")
 @pytest.mark.parametrize("kills_all", [False, pytest.param(True, marks=pytest.mark.exhaustive)], ids=["writer", "all"])
 def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_release, working_tree, kills_all):
-    site, acknowledged = tmp_path / "site", []
+    """Each commit also updates one row and deletes another in a table that is large enough for a delta."""
+    site, acknowledged, numbers = tmp_path / "site", [], itertools.count(0, 2)
     install(installed_release, site)
 
     def insert_until_killed():
         with suppress(pymysql.OperationalError), cluster.connect(autocommit=True, read_timeout=90) as session:
             while key := uuid.uuid4().hex:
-                run(session, f"INSERT INTO d.t VALUES ('{key}')")
+                run(session, f"INSERT INTO d.t VALUES ('{key}', {next(numbers)})")
                 acknowledged.append((key,))
 
     def start_clients():
@@ -177,8 +183,14 @@ def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_rele
 
     with ThreadPoolExecutor(8) as pool, closing(Cluster(tmp_path, readers=1, code=site)) as cluster:
         cluster.start(timeout_s=120)
-        cluster.query("CREATE DATABASE d")
-        cluster.query("CREATE TABLE d.t (k CHAR(32) PRIMARY KEY)")
+        for sql in (
+            "CREATE DATABASE d",
+            "CREATE TABLE d.t (k CHAR(32) PRIMARY KEY, n INT)",
+            *FILL_LARGE_TABLE.format("large").split(";"),
+            "CREATE TRIGGER d.follow AFTER INSERT ON d.t FOR EACH ROW BEGIN"
+            " UPDATE d.large SET v = v + 1 WHERE id = NEW.n; DELETE FROM d.large WHERE id = NEW.n + 1; END",
+        ):
+            cluster.query(sql)
         cluster.wait_all_available()
         old_reader = cluster.pids()["instance-2"]
         install(working_tree, site)
@@ -189,11 +201,18 @@ def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_rele
             upgrade.result()
             cluster.wait_all_available(120)
             clients += start_clients()
+            ask_process(cluster.data_dir, cluster.writer(), "checkpoint", 60)
         cluster.kill_everything()
         for client in clients:
             client.result()
         cluster.start(timeout_s=120)
         assert set(cluster.query("SELECT k FROM d.t")) >= set(acknowledged)
+        cluster.wait_all_available(120)
+        cluster.wait_caught_up()
+        ((commits, total),) = cluster.query("SELECT COUNT(*), SUM(n) FROM d.t")
+        expected = [(400 * 400 - commits, total, sum(range(400 * 400)) - total - commits)]
+        for name in ("instance-1", "instance-2"):
+            assert cluster.query("SELECT COUNT(*), SUM(v * id), SUM(id) FROM d.large", name) == expected
 
 
 @needs_programs("git")
@@ -209,10 +228,7 @@ def test_a_release_refuses_stored_deltas_and_deletes_nothing(tmp_path: Path, ins
             wait_for(lambda: formats.is_active(Format.STORED_DELTAS), 30, "the format")
             for sql in (
                 "CREATE DATABASE d",
-                "CREATE TABLE d.n (n INT)",
-                f"INSERT INTO d.n VALUES {', '.join(f'({n})' for n in range(400))}",
-                "CREATE TABLE d.t (id INT PRIMARY KEY, v INT)",
-                "INSERT INTO d.t SELECT 400 * a.n + b.n, 0 FROM d.n a, d.n b",
+                *FILL_LARGE_TABLE.format("t").split(";"),
                 totals,
             ):
                 cluster.query(sql)
