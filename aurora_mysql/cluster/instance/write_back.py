@@ -2,6 +2,8 @@
 
 The redo may be on the same disk, and its syncs would queue behind such a burst for seconds. Only growth counts, because
 pages that are rewritten in place would reach the disk several times. This makes nothing durable.
+
+Each file is opened and closed again, which would release a POSIX lock on it. The instance's files use `flock` instead.
 """
 
 from __future__ import annotations

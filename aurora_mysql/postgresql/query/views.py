@@ -70,7 +70,7 @@ async def bind_views(session: Session, statement: Statement, views: Mapping[int,
             feature = "a view that uses stored functions, system tables, SLEEP() or named locks"
             raise unsupported(feature, "Read it through the MySQL endpoint.")
         sql = _renumber(select.sql, lambda number: number + len(bound.values))
-        bound.selects[oid] = replace(select, duckdb=replace(select.lower(), sql=sql)), sorted(numbers)
+        bound.selects[oid] = replace(select, duckdb=replace(select.lower(), sql=sql, keyed=None)), sorted(numbers)
         bound.values += bind_sources(select.sources, session.ctx, session.ctx.transaction, ())
     return bound
 

@@ -33,7 +33,7 @@ def write_order_by(terms: Sequence[SortTerm]) -> str:
 
 
 def combine_terms(terms: Sequence[SortTerm]) -> str:
-    """Return the SQL of one value that sorts like all of `terms`."""
+    """Return the SQL of one value that sorts like all of `terms`. It ignores collations, which no sort key has."""
     keys = (f"epoch_us({term.key})" if term.is_interval else term.key for term in terms)
     parts = (f"{key}, '{term.direction}'" for key, term in zip(keys, terms, strict=True))
     return f"create_sort_key({', '.join(parts)})"

@@ -38,9 +38,9 @@ def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
     partition = [_lower_key(lowering, e, block) for e in node.partition]
     ordered = [_lower_key(lowering, item.value, block) for item in node.order]
     builder.row_identity = outer_identity
-    terms = [SortTerm(_sort_key(e), item.descends) for e, item in zip(ordered, node.order, strict=True)]
+    terms = [_make_term(e, item.descends) for e, item in zip(ordered, node.order, strict=True)]
     # MySQL sorts the rows for each window, and returns them in the order of the last one.
-    block.window_order = [*(SortTerm(_sort_key(e)) for e in partition), *terms] or block.window_order
+    block.window_order = [*map(_make_term, partition), *terms] or block.window_order
     frame = None if name in _BY_POSITION or name in _BY_RANK else node.frame
     keys, counts_rows = terms, frame is not None and frame.kind == "ROWS"
     if counts_rows or name in _BY_POSITION:
@@ -84,6 +84,10 @@ def _lower_key(lowering: Lowering, node: BoundExpr, block: BlockSql) -> TypedSql
     alias = lowering.builder.alias("k")
     block.laterals.append(f"LATERAL (SELECT {e.sql} AS c1) AS {alias}")
     return TypedSql(f"{alias}.c1", e.type, collated=e.collated)
+
+
+def _make_term(e: TypedSql, descends: bool = False) -> SortTerm:
+    return SortTerm(_sort_key(e), descends, is_interval=e.type.kind == "time")
 
 
 def _sort_key(e: TypedSql) -> str:
