@@ -36,7 +36,7 @@ from aurora_mysql.util.threads import create_on_thread
 _T = TypeVar("_T")
 
 #: The size of a batch. A table with no more rows is altered under its lock, in one commit.
-BATCH_ROWS, BATCH_BYTES = 20_000, 16 << 20
+BATCH_ROWS, BATCH_BYTES = 20_000, 8 << 20
 #: The row store applies a smaller commit at once, if it is not columnar.
 _MIN_COLUMNAR_ROWS = 500
 #: Each of DuckDB's threads holds this many values of a scanned column, whatever their size: two vectors.
