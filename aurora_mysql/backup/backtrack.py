@@ -146,6 +146,8 @@ class Backtrack:
         #: The storage names of the tables that `_file` has, or None if it has all.
         self._file_tables: set[str] | None = None
         self._filled: dict[int, Table] = {}
+        #: The commits that have filled those tables, which the diff counts too.
+        self._fill_commits = 0
         self._collected_lsn = 0
         self._directory = engine.directory / "backtrack"
 
@@ -300,6 +302,7 @@ class Backtrack:
             delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table.id + 1)
             counters = {table.id: next_value}  # a table without rows gets no other commit
             await engine.schema.commit(self._ctx, delta, create_table_statements(table), counters=counters)
+        self._fill_commits += 1
         # The logged counter belongs to the AUTO_INCREMENT column, or else to the hidden key.
         numbered = table.auto_increment_column or table.column(HIDDEN_KEY)
         batches = file.rows(definition, _FILL_ROWS)
@@ -310,6 +313,7 @@ class Backtrack:
             await engine.backpressure.wait_for_capacity()
             change = TableChange(table.id, rows, (), RowsBefore())
             await engine.commit_log.commit(Commit(changes=[change], counters={table.id: next_value}))
+            self._fill_commits += 1
             self.state.done += len(rows)
         self._filled[definition.id] = table
         self.state.filled_tables += 1
@@ -364,14 +368,12 @@ class Backtrack:
         kept = {table.id for table in self._filled.values()}
         statements = drop_table_statements(table for table in plan.surplus if table.id not in kept)
         state.rows = sum(len(change.upserts) + len(change.deletes) for change in changes)
-        state.change_records = diff.commits
+        state.change_records = diff.commits - self._fill_commits
         state.before = format_instant(time.time_ns() // 1000)
         counters = self._list_raised_counters(diff, catalog)
         await engine.schema.commit(self._ctx, delta, statements, changes=changes, counters=counters)
-        log.info(
-            "backtracked to LSN %d of %s: %d commits undone, %d rows differed", target.lsn, state.to, diff.commits,
-            state.rows,
-        )  # fmt: skip
+        message = "backtracked to LSN %d of %s: %d commits undone, %d rows differed"
+        log.info(message, target.lsn, state.to, state.change_records, state.rows)
 
     def _list_raised_counters(self, diff: RedoDiff, past: Catalog) -> dict[int, int]:
         """Return the counters that must move past the ids that were generated since the target time, by table id."""

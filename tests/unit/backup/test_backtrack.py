@@ -158,6 +158,7 @@ def test_backtrack_undoes_schema_changes(tmp_path: Path, what: str) -> None:
         state = await backtrack_to(writer, before)
         assert await read_rows(writer) == {i: f"v{i}" for i in range(1, 20)}
         assert state.filled_tables == (1 if what.startswith("drop") else 0)
+        assert state.change_records == (2 if what == "drop and create" else 1)
         assert set(engine.catalog.tables) == set(catalog.tables)
         await write(writer, k100="more")
         await backtrack_to(writer, after)
