@@ -134,10 +134,10 @@ class SchemaSession:
 
 
 async def open_session(
-    path: Path, *, engine_version: str = "8.0", lower_case_table_names: bool = False
+    path: Path, *, engine_version: str = "8.0", lower_case_table_names: bool = False, memory_mib: int = 256
 ) -> SchemaSession:
     """Return a session on a fresh engine that has the database ``d``. The caller closes the engine."""
-    options = EngineOptions(memory_limit_bytes=256 << 20, core_threads=2)
+    options = EngineOptions(memory_limit_bytes=memory_mib << 20, core_threads=2)
     engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
     volume = MemoryVolume()
     volume.attach(engine)

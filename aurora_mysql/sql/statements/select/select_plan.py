@@ -63,6 +63,8 @@ _Batch = TypeVar("_Batch", list[Row], EncodedRows)
 ENCODING_THRESHOLD_ROWS = 10_000
 #: A join without ORDER BY that scans more combinations of rows is streamed in any order, instead of being sorted.
 MAX_SORTED_JOIN_ROWS = 500_000
+#: DuckDB sorts a result that is expected to take up to 1/N of its memory limit.
+_SORT_MEMORY_DIVISOR = 4
 
 
 class _ConcurrentCommitError(StalePlanError):
@@ -208,10 +210,18 @@ class SelectPlan:
         self._record_rows(ctx, params, len(rows))
         return rows
 
-    def _sorts_wide_rows(self, tx: Transaction) -> bool:
-        """Return True if a client's result should pass through a spool. DuckDB's sort holds 20,000 rows or more."""
-        select = self.select
-        return select.lower().keyed is not None and not select.stored_calls and has_wide_rows(tx, select.tables)
+    async def _needs_spool(self, tx: Transaction) -> bool:
+        """Return True if DuckDB may lack the memory to sort a client's result, because its rows are wide or many."""
+        select, engine = self.select, self.services.engine
+        if select.lower().keyed is None or select.stored_calls:
+            return False
+        if has_wide_rows(tx, select.tables):
+            return True
+        size_bytes = 0
+        for table in select.tables:
+            rows = await engine.table_sizes.rows(table) if self.last_rows is None else self.last_rows
+            size_bytes += rows * engine.table_sizes.estimate_row_bytes(table)
+        return size_bytes > engine.options.memory_limit_bytes // _SORT_MEMORY_DIVISOR
 
     async def _run_sorted_in_spool(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet:
         rows = await self._read_into_spool(ctx, tx, params, newest=self._avoids_view(tx))
@@ -226,7 +236,7 @@ class SelectPlan:
         assert columns is not None
         await self._drop_large_sort()
         stream = None
-        if self._sorts_wide_rows(tx) and not (may_offload and (self.last_rows or 0) < STREAM_BATCH_ROWS):
+        if not (may_offload and (self.last_rows or 0) < STREAM_BATCH_ROWS) and await self._needs_spool(tx):
             return await self._run_sorted_in_spool(ctx, tx, params)
         if may_offload:
             stream = await try_offload(select, columns, self.services, ctx, tx, params)
@@ -323,7 +333,7 @@ class SelectPlan:
         select, columns = self.select, self.columns
         assert columns is not None
         await self._drop_large_sort()
-        if self._sorts_wide_rows(tx):
+        if await self._needs_spool(tx):
             return await self._run_sorted_in_spool(ctx, tx, params)
         relations = await load_system_tables(select.relations, ctx, self.services, params)
         newest = self._avoids_view(tx)

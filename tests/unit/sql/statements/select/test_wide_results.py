@@ -102,3 +102,15 @@ def test_a_combined_sort_key_orders_times_by_their_durations(session):
     sql = f"SELECT GROUP_CONCAT(DISTINCT id ORDER BY {MIXED_TIME}, id) FROM t WHERE id < 60"
     expected = [n for n in list_ids(session, f"{MIXED_TIME}, id") if n < 60]
     assert query(session, in_duckdb(sql)) == [(",".join(map(str, expected)),)]
+
+
+def test_a_table_of_more_than_the_memory_limit_can_be_read_in_order(tmp_path):
+    with run_local_server(tmp_path, memory_mib=64) as server, server.connect() as session:
+        query(session, "CREATE TABLE n (n INT)")
+        query(session, f"INSERT INTO n VALUES {', '.join(f'({n})' for n in range(300))}")
+        query(session, "CREATE TABLE t (id INT PRIMARY KEY, text VARCHAR(1000))")
+        query(session, "INSERT INTO t SELECT 300 * a.n + b.n, REPEAT(MD5(300 * a.n + b.n), 30) FROM n a, n b")
+        query(session, "FLUSH ENGINE LOGS")
+        for _ in range(2):
+            rows = query(session, in_duckdb("SELECT id, text FROM t ORDER BY id DESC"))
+            assert [(n, len(text)) for n, text in rows] == [(n, 960) for n in reversed(range(90_000))]
