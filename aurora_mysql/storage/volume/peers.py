@@ -196,7 +196,8 @@ class Peers:
     def truncation_lsn(self) -> int:
         """Return the LSN from which every copy must have the log: the truncation point, or else the first LSN."""
         recorded_lsn, first_lsn = self._read_truncation()
-        return recorded_lsn or first_lsn
+        # The log of a restored cluster begins after its checkpoint, and a truncation point may be below that.
+        return max(recorded_lsn or first_lsn, self._volume.history.entries[0][1])
 
     def _read_truncation(self) -> tuple[int, int]:
         """Return the truncation point, or 0 if none is recorded, and the first LSN of the live copies."""

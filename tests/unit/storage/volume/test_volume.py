@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import errno
 import shutil
@@ -69,14 +70,14 @@ class HangingInjector(FaultInjector):
 class VolumeHarness:
     """A volume in a directory, with its writers and the callbacks that they made."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, first_lsn: int = 1) -> None:
         self.root = root
         self.layout = default_layout(root)
         self.board = HangingInjector()
         self.states: list[VolumeState] = []
         self.vdls: list[int] = []
         self.volumes: list[Volume] = []
-        create_volume(root, self.layout, "c")
+        create_volume(root, self.layout, "c", first_lsn=first_lsn)
 
     def open(self, options: VolumeOptions = OPTIONS) -> Volume:
         volume = Volume.open_for_writing(
@@ -673,6 +674,19 @@ def test_refilled_copy_is_not_trusted_if_three_others_are_fenced(rig: VolumeHarn
         LocalCopy(rig.layout[copy - 1], "c").raise_fence(later)
     with pytest.raises(FencedError):
         volume.peers.verify_no_later_writer(1)
+
+
+@pytest.mark.parametrize("records", [0, 3])
+def test_a_restored_log_needs_no_records_from_before_its_start(tmp_path: Path, records: int) -> None:
+    with contextlib.closing(VolumeHarness(tmp_path, first_lsn=500)) as rig:
+        volume = rig.open()
+        if records:
+            write(volume, records)
+        volume.collect(1)
+        rounds = volume.status().scrub.rounds
+        until(lambda: volume.status().scrub.rounds > rounds + 2)
+        assert volume.status().scrub.damaged == 0 and is_healthy(volume)
+        assert write(volume, 1) == 500 + records
 
 
 def test_segment_collected_during_a_scrub_is_not_damage(rig: VolumeHarness) -> None:
