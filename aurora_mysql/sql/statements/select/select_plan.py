@@ -226,7 +226,9 @@ class SelectPlan:
     async def _run_sorted_in_spool(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet:
         rows = await self._read_into_spool(ctx, tx, params, newest=self._avoids_view(tx))
         assert self.columns is not None
-        return ResultSet(self.columns, rows if isinstance(rows, list) else read_batches(rows))
+        if isinstance(rows, list):
+            return ResultSet(self.columns, rows)
+        return ResultSet(self.columns, (list(batch) async for batch in read_batches(rows)))
 
     async def _run_encoded(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], may_offload: bool
