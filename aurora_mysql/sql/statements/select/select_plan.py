@@ -238,7 +238,9 @@ class SelectPlan:
         assert columns is not None
         await self._drop_large_sort()
         stream = None
-        if not (may_offload and (self.last_rows or 0) < STREAM_BATCH_ROWS) and await self._needs_spool(tx):
+        # A reader would sort in DuckDB, so it gets such a query only if the last result was small.
+        prefers_reader = may_offload and (self.last_rows or 0) < STREAM_BATCH_ROWS
+        if not prefers_reader and await self._needs_spool(tx):
             return await self._run_sorted_in_spool(ctx, tx, params)
         if may_offload:
             stream = await try_offload(select, columns, self.services, ctx, tx, params)
