@@ -76,7 +76,8 @@ class UnfitTables:
         file, earlier = self._file, stored.policy.failed_fit
         # A load's temporary file lowers a limit that is set by the free space, so the limit before it counts too.
         limit_bytes = max(file.limit_bytes, 0 if earlier is None else earlier.limit_bytes)
-        rows = self._estimate_rows(stored)
+        # The load may have read rows that are deleted by now, and the table may fit without them.
+        rows = max(self._estimate_rows(stored), stored.policy.rows)
         stored.unload()
         self._record(stored, FailedFit(file.limit_name, limit_bytes, rows, self._count_other_rows(stored)))
 

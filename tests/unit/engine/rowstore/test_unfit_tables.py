@@ -66,6 +66,27 @@ def test_a_table_is_tried_again_only_after_it_has_shrunk(options, setting, tmp_p
     with_restartable(tmp_path, work, row_store_bytes=MIB, **options)
 
 
+def test_a_table_that_shrinks_during_its_load_is_tried_again(tmp_path):
+    async def work(instance):
+        store, stored = instance.engine.row_store, await create_unloaded(instance, "t", 1500)
+        fill = store.loader._fill
+
+        async def fill_and_delete(*arguments):
+            store.loader._fill = fill
+            try:
+                await fill(*arguments)
+            finally:
+                await instance.run("DELETE FROM t WHERE id >= 200")
+
+        store.loader._fill = fill_and_delete
+        assert not await store.require(stored)
+        await instance.engine.checkpoint()
+        await until(lambda: stored.readable is not None and not store.unfit.report)
+        await instance.assert_stored()
+
+    with_restartable(tmp_path, work, row_store_bytes=MIB, cache_file_bytes=MIB)
+
+
 def test_a_table_that_fits_only_alone_stays_out_until_a_setting_changes(tmp_path, caplog):
     async def work(instance):
         store = instance.engine.row_store
