@@ -5,6 +5,7 @@ A query with INTO or a named lock first tries its row program here.
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -27,7 +28,7 @@ from aurora_mysql.engine.transaction.queries import (
 from aurora_mysql.engine.transaction.read_view import begins_with_newest, sees_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
-from aurora_mysql.errors import StalePlanError
+from aurora_mysql.errors import ER, MySQLError, StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery, TargetQuery
 from aurora_mysql.sql.context.session import SessionContext
@@ -223,11 +224,23 @@ class SelectPlan:
             size_bytes += rows * engine.table_sizes.estimate_row_bytes(table)
         return size_bytes > engine.options.memory_limit_bytes // _SORT_MEMORY_DIVISOR
 
-    async def _run_sorted_in_spool(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet:
-        rows = await self._read_into_spool(ctx, tx, params, newest=self._avoids_view(tx))
+    async def _try_spool(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet | None:
+        """Sort a client's result in the spool. Return None if that is unnecessary, or if the disk is full."""
+        if not await self._needs_spool(tx):
+            return None
         assert self.columns is not None
-        if isinstance(rows, list):
-            return ResultSet(self.columns, rows)
+        warning_count = len(ctx.warnings)
+        try:
+            rows = await self._read_into_spool(ctx, tx, params, newest=self._avoids_view(tx))
+            if isinstance(rows, list):
+                return ResultSet(self.columns, rows)
+            # The first read writes the spool's last rows.
+            await asyncio.to_thread(rows.read, 0, 0)
+        except MySQLError as error:
+            if error.errno != ER.RECORD_FILE_FULL:
+                raise
+            del ctx.warnings[warning_count:]
+            return None
         return ResultSet(self.columns, (list(batch) async for batch in read_batches(rows)))
 
     async def _run_encoded(
@@ -240,8 +253,8 @@ class SelectPlan:
         stream = None
         # A reader would sort in DuckDB, so it gets such a query only if the last result was small.
         prefers_reader = may_offload and (self.last_rows or 0) < STREAM_BATCH_ROWS
-        if not prefers_reader and await self._needs_spool(tx):
-            return await self._run_sorted_in_spool(ctx, tx, params)
+        if not prefers_reader and (spooled := await self._try_spool(ctx, tx, params)) is not None:
+            return spooled
         if may_offload:
             stream = await try_offload(select, columns, self.services, ctx, tx, params)
         newest = stream is not None or self._avoids_view(tx)
@@ -337,8 +350,8 @@ class SelectPlan:
         select, columns = self.select, self.columns
         assert columns is not None
         await self._drop_large_sort()
-        if await self._needs_spool(tx):
-            return await self._run_sorted_in_spool(ctx, tx, params)
+        if (spooled := await self._try_spool(ctx, tx, params)) is not None:
+            return spooled
         relations = await load_system_tables(select.relations, ctx, self.services, params)
         newest = self._avoids_view(tx)
         start = partial(

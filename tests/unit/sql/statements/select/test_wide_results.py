@@ -2,7 +2,9 @@
 
 import pytest
 
+from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction import queries
+from aurora_mysql.errors import spill_error
 from aurora_mysql.sql.statements.select import select_plan
 from tests.support.local_server import in_duckdb, query, run_local_server
 
@@ -73,6 +75,22 @@ def test_wide_rows_have_the_same_values_in_both_executors(session, spooled_sql):
     assert query(session, in_duckdb(sql)) == query(session, sql)
     sql = "SELECT id, name, ratio, took, day, body, id > 5, id / 3 FROM t WHERE id < 30"
     assert query(session, in_duckdb(sql)) == query(session, sql) and spooled_sql
+
+
+@pytest.mark.parametrize("is_encoded", [False, True])
+@pytest.mark.parametrize("failing_step", ["add_arrays", "read"])
+def test_duckdb_sorts_a_result_for_which_the_disk_has_no_room(session, monkeypatch, failing_step, is_encoded):
+    failures = []
+
+    def fail(*arguments):
+        failures.append(failing_step)
+        raise spill_error(True, "No space left on device")
+
+    monkeypatch.setattr(RowSpool, failing_step, fail)
+    monkeypatch.setattr(select_plan, "ENCODING_THRESHOLD_ROWS", 0 if is_encoded else 10 * ROWS)
+    rows = query(session, in_duckdb("SELECT id, body FROM t ORDER BY id DESC"))
+    assert failures == [failing_step]
+    assert [row[:2] for row in rows] == [(n, f"{n:05}" * 10000) for n in reversed(range(ROWS))]
 
 
 def test_a_copy_numbers_its_rows_in_the_order_of_its_query(session, spooled_sql):
