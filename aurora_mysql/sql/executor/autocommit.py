@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
-from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -64,12 +64,30 @@ async def run_plan(
     return await _run_autocommit(services, ctx, plan, params)
 
 
+def check_nested_plan(services: InstanceServices, ctx: SessionContext, tx: Transaction, plan: Plan) -> None:
+    """Raise 1422, 1836 or 1792 if a function or a trigger may not run `plan` inside `tx`."""
+    if plan.is_ddl:
+        raise mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
+    if writes_stored_tables(plan, ctx):
+        # The statement that calls a stored function may be a SELECT, which skipped these checks.
+        if not services.engine.is_writer:
+            raise mysql_error(ER.READ_ONLY_MODE)
+        if tx.read_only:
+            raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
+
+
 async def run_nested_plan(ctx: SessionContext, tx: Transaction, plan: Plan, params: Sequence[Value]) -> Result:
-    """Run a statement of a function or trigger, whose strictness doesn't depend on the calling statement."""
+    """Run a statement of a function or trigger atomically. Its strictness doesn't depend on the calling statement."""
     session = diagnostics(ctx)
+    savepoint = tx.statement_mark()
     before, session.strict = session.strict, _is_strict(plan, ctx)
     try:
         return await plan.run(ctx, tx, params)
+    except StalePlanError:  # nothing was done
+        raise
+    except BaseException:
+        tx.rollback_to_mark(savepoint)
+        raise
     finally:
         session.strict = before
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import sys
 import weakref
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
@@ -20,6 +20,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
+from aurora_mysql.sql.executor.caches.environment import Environment
 from aurora_mysql.sql.executor.caches.native_entries import CompiledEntry, PreparedAnswer, PreparedEntry
 from aurora_mysql.sql.executor.caches.object_sizes import measure
 from aurora_mysql.sql.executor.caches.requirements import Requirements
@@ -71,7 +72,7 @@ class NativeStatements:
         services: InstanceServices,
         planning: Planning,
         text_cache: KnownStatements,
-        environment: tuple[Hashable, ...],
+        environment: Environment,
         results: ResultFormat,
     ) -> None:
         self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
@@ -215,7 +216,7 @@ class NativeStatements:
     def get_prepared(self, key: Key) -> _native.PreparedText:
         """Return the variants of the prepared statement that has this key for some kinds of values."""
         sql, (sql_mode, comment_version, _) = key[:2]
-        database = self._environment[0]
+        database = self._environment.database
         context = f"{database}\0{sql_mode}\0{comment_version}\0"
         return self.cache.open_prepared(encode_text(str(sql)), encode_text(context))
 

@@ -21,6 +21,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.context.tracked_catalog import release_snapshot, track_lookups
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan
+from aurora_mysql.sql.executor.caches.environment import Environment
 from aurora_mysql.sql.executor.caches.object_sizes import detach_and_measure, measure
 from aurora_mysql.sql.executor.caches.plan_cache import PlanCache, PlanKey
 from aurora_mysql.sql.executor.list_padding import ListPadding
@@ -88,14 +89,16 @@ class Planning:
     def catalog(self) -> Catalog:
         return self._engine.catalog
 
-    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Hashable, ...]:
+    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> Environment:
         """Return the state in which equal texts have the same plan. `reads_lock` overrides the session's."""
         temporary = (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None
-        return (*self._describe_state(ctx, reads_lock=reads_lock), temporary)
+        return self._describe_state(ctx, reads_lock, temporary)
 
-    def _describe_state(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Hashable, ...]:
-        """Return what a plan depends on apart from its text and its `Dependencies`."""
-        return (
+    def _describe_state(
+        self, ctx: SessionContext, reads_lock: bool | None = None, temporary: tuple[int, int] | None = None
+    ) -> Environment:
+        """Return the environment. The plan cache leaves out `temporary`, because it checks those tables itself."""
+        return Environment(
             ctx.database,
             self._engine.catalog.major_version,
             self._engine.catalog.lower_case_table_names,
@@ -106,6 +109,7 @@ class Planning:
             ctx.call_stack.locks_value_reads and self._engine.is_writer,
             self.services.variables.global_value("ngram_token_size"),
             self.services.variables.global_value("log_queries_not_using_indexes"),
+            temporary,
         )
 
     def split(self, ctx: SessionContext, sql: str) -> list[Statement]:
@@ -226,7 +230,7 @@ class Planning:
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx, ctx), None), plan_ctx.params
         shape = parameterize(statement)
         variables = _list_variable_types(ctx, statement)
-        key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx), *variables)
+        key = (shape.key, shape.rewrites_literals, levels, statement.into, self._describe_state(ctx), *variables)
         key += _list_checked_types(ctx, statement)
         cached = self._find_plan(ctx, key, shape.params, statement)
         if cached is None:
@@ -279,7 +283,7 @@ class Planning:
         for _ in range(MAX_REPLANS):
             environment = self.environment(ctx)
             if shape is not None:
-                key = (shape.key, shape.rewrites_literals, levels, statement.into, *self._describe_state(ctx))
+                key = (shape.key, shape.rewrites_literals, levels, statement.into, self._describe_state(ctx))
                 key += _list_checked_types(ctx, statement)
                 cached = self._find_plan(ctx, key, shape.params, statement)
                 if cached is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from aurora_mysql.sql.context.services import InstanceServices
@@ -10,6 +10,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.executor.caches.environment import Environment
 from aurora_mysql.sql.executor.caches.object_sizes import detach_and_measure
 from aurora_mysql.sql.executor.caches.text_cache import (
     KnownStatement,
@@ -30,7 +31,7 @@ class ClientText(NamedTuple):
     """A client's whole query, with the session's state before a SET or a SET_VAR hint in it has changed that."""
 
     sql: str
-    environment: Hashable
+    environment: Environment
     settings: SessionSettings
 
 

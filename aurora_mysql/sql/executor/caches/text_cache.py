@@ -6,7 +6,7 @@ a text. Where a plan depends on some literals, each variant has an entry of its 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Sequence, Sized
+from collections.abc import Collection, Sequence, Sized
 from dataclasses import dataclass, field, replace
 from typing import Any
 from weakref import WeakValueDictionary
@@ -14,6 +14,7 @@ from weakref import WeakValueDictionary
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, BudgetedCache, CacheBudget, CachedPlan
+from aurora_mysql.sql.executor.caches.environment import Environment
 from aurora_mysql.sql.executor.caches.object_sizes import measure
 from aurora_mysql.sql.executor.hints import Hints
 from aurora_mysql.sql.parse.bound_values import to_literals
@@ -124,22 +125,19 @@ def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
 
 
 class KnownStatements:
-    """The entries by the key of a text, or by a prepared text and the kinds of its values.
-
-    `environment` is the session's state that a plan depends on, as in the plan cache's key.
-    """
+    """The entries by the key of a text, or by a prepared text and the kinds of its values."""
 
     def __init__(self, memory: CacheBudget) -> None:
-        self._plans: BudgetedCache[tuple[Key, Hashable], KnownStatement] = BudgetedCache(memory, _list_plans)
-        self._selectors: WeakValueDictionary[tuple[Key, Hashable], Selector] = WeakValueDictionary()
+        self._plans: BudgetedCache[tuple[Key, Environment], KnownStatement] = BudgetedCache(memory, _list_plans)
+        self._selectors: WeakValueDictionary[tuple[Key, Environment], Selector] = WeakValueDictionary()
         self.hits = 0
 
-    def refine(self, key: Key, environment: Hashable, values: Sequence[Value]) -> Key:
+    def refine(self, key: Key, environment: Environment, values: Sequence[Value]) -> Key:
         """Return the key of the entry for these literals or bound values."""
         selector = self._selectors.get((key, environment))
         return key if selector is None else selector.refine(key, values)
 
-    def get(self, key: Key, environment: Hashable) -> KnownStatement | None:
+    def get(self, key: Key, environment: Environment) -> KnownStatement | None:
         """Return the entry of a refined key, or of a text whose plan serves all literals."""
         known = self._plans.get((key, environment))
         if known is None:
@@ -152,7 +150,7 @@ class KnownStatements:
         self.hits += 1
         return known
 
-    def learn(self, key: Key, environment: Hashable, statement: KnownStatement, values: Sequence[Value]) -> None:
+    def learn(self, key: Key, environment: Environment, statement: KnownStatement, values: Sequence[Value]) -> None:
         cached = statement.found
         if cached is None or not (cached.pinned_params or cached.sized_params):
             self._selectors.pop((key, environment), None)
@@ -169,7 +167,7 @@ class KnownStatements:
         if (refined := selector.refine(key, values)) is not key:
             self._store(refined, environment, replace(statement, selector=selector))
 
-    def _store(self, key: Key, environment: Hashable, statement: KnownStatement) -> None:
+    def _store(self, key: Key, environment: Environment, statement: KnownStatement) -> None:
         self._plans.put((key, environment), statement, ENTRY_BYTES + measure((key, statement.statement)))
 
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor.caches.environment import Environment
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, KnownStatements, cut, nulls_of
 from aurora_mysql.sql.executor.prepared_plans import make_shape
 from aurora_mysql.sql.parse.bound_values import list_value_kinds
@@ -17,7 +18,7 @@ _COUNTER = "Com_call_procedure"
 
 
 def learn_call(
-    ctx: SessionContext, cache: KnownStatements, environment: Hashable, source: StatementSource, statement: Statement
+    ctx: SessionContext, cache: KnownStatements, environment: Environment, source: StatementSource, statement: Statement
 ) -> None:
     if (found := cut(source.sql)) is None or cache.get(found.key, environment) is not None:
         return
@@ -28,7 +29,7 @@ def learn_call(
 
 
 def learn_prepared_call(
-    ctx: SessionContext, cache: KnownStatements, environment: Hashable, prepared: Prepared, params: Sequence[Value]
+    ctx: SessionContext, cache: KnownStatements, environment: Environment, prepared: Prepared, params: Sequence[Value]
 ) -> None:
     if (kinds := list_value_kinds(params)) is not None and cache.get(prepared.make_key(kinds), environment) is None:
         nulls, shape = nulls_of(prepared.values(params)), make_shape(ctx, "CALL", prepared.source)

@@ -1,0 +1,215 @@
+"""Runs one statement: finds or builds its plan, checks privileges, and repeats an attempt that may still succeed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass, replace
+from functools import partial
+
+import duckdb
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
+from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor import prepared_plans, sql_prepare
+from aurora_mysql.sql.executor.autocommit import check_nested_plan, run_nested_plan, run_plan
+from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.executor.caches.text_cache import (
+    KnownStatement,
+    KnownStatements,
+    cut,
+)
+from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
+from aurora_mysql.sql.executor.planning import MAX_REPLANS, Planning
+from aurora_mysql.sql.executor.prepared_plans import use_database_of
+from aurora_mysql.sql.executor.text_entries import ClientText, learn_text
+from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
+from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
+from aurora_mysql.sql.parse.portability.scan import find_form_warnings
+from aurora_mysql.sql.parse.portability.window import FormWarning
+from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
+from aurora_mysql.sql.statements.transactions import statements as verbs
+
+#: Naming more result columns than this would block the event loop for about 10 ms.
+_WIDE_RESULT_THRESHOLD = 1000
+
+
+@dataclass(slots=True)
+class Request:
+    """This is a statement to run, from a client's text, a prepared statement or a stored program.
+
+    Attributes:
+        read_statement: returns the tokens, which an entry of the text cache needs only if its plan fails.
+        known: the text cache's entry, whose plan takes `params`.
+        text: the client's whole query, if the statement should be added to the text cache.
+        tx: the transaction of the statement that has called a function or a trigger.
+    """
+
+    keyword: str
+    read_statement: Callable[[], Statement]
+    hints: Hints | None
+    known: KnownStatement | None = None
+    params: Sequence[Value] = ()
+    text: ClientText | None = None
+    tx: Transaction | None = None
+
+
+def make_request(statement: Statement, *, text: ClientText | None = None, tx: Transaction | None = None) -> Request:
+    hints = read_hints(statement) if statement.hints else None
+    return Request(statement.type, lambda: statement, hints, text=text, tx=tx)
+
+
+class Runner:
+    """Every statement that the core doesn't run by itself passes through :meth:`run`, except a procedure's CALL."""
+
+    def __init__(self, services: InstanceServices, planning: Planning, text_cache: KnownStatements) -> None:
+        self._services = services
+        self._planning = planning
+        self._text_cache = text_cache
+
+    async def run(self, ctx: SessionContext, request: Request) -> Result:
+        """Run a statement under its hints. Raises MySQLError or duckdb.Error, and has then changed nothing."""
+        known = request.known
+        if known is not None and ctx.statement.running is not None:
+            ctx.statement.running.shape = known.shape
+        with applying_hints(request.hints, self._services.variables, ctx) if request.hints else nullcontext():
+            if known is not None and known.found is not None:
+                return await self._run_plan(ctx, request)
+            statement = known.statement if known is not None and not request.params else request.read_statement()
+            assert statement is not None
+            if request.tx is not None:
+                if statement.type in verbs.KEYWORDS:
+                    raise mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
+            elif verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
+                return await self._control_transaction(ctx, statement, request.text)
+            elif _is_dynamic_sql(statement):
+                return await self._run_dynamic_sql(ctx, statement)
+            return await self._run_plan(ctx, request)
+
+    async def run_inner(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
+        """Run a statement within another one, which does the bookkeeping. Raises MySQLError."""
+        try:
+            return await self.run(ctx, make_request(statement, tx=tx))
+        except duckdb.InterruptException:
+            raise mysql_error(ER.QUERY_INTERRUPTED) from None
+        except duckdb.Error as error:
+            raise map_duckdb_error(error) from None
+
+    async def prepare(self, ctx: SessionContext, source: StatementSource) -> Prepared:
+        """Validate a statement in the database and sql_mode of `source`, and determine its result columns."""
+        with use_database_of(source, self._services.engine, ctx), Waiting(ctx, Wait.PLANNING):
+            return await prepared_plans.prepare(self._planning, ctx, source)
+
+    async def _run_plan(self, ctx: SessionContext, request: Request) -> Result:
+        """Attempt a statement again if a table has changed during the wait for its lock, or a decimal overflows."""
+        user_variables = ctx.user_variables.copy()
+        warning_count = len(ctx.warnings)
+        for _ in range(MAX_REPLANS):
+            try:
+                return await self._attempt(ctx, request)
+            except StalePlanError:
+                del ctx.warnings[warning_count:]
+                request = _drop_cached_plan(request)
+            except (MySQLError, duckdb.Error) as error:
+                if not needs_wide_decimals(ctx, error):
+                    raise
+                break
+        else:
+            raise mysql_error(ER.TABLE_DEF_CHANGED)
+        with using_wide_decimals(ctx, user_variables, warning_count):
+            return await self._run_plan(ctx, replace(_drop_cached_plan(request), text=None))
+
+    async def _attempt(self, ctx: SessionContext, request: Request) -> Result:
+        known = request.known
+        if known is not None and known.found is not None:
+            _add_warnings(ctx, known.warnings)
+            result = await self._start(ctx, request, known.found, request.params, "")
+            if not known.found.headings or not isinstance(result, ResultSet | EncodedResult):
+                return result
+            if known.columns is None:
+                return name_result_columns(
+                    result, known.found.headings, request.params, format_literals(request.params)
+                )
+            result.columns = known.columns
+            return result
+        statement = request.read_statement()
+        # In a stored program, the warnings would start its handlers.
+        shows_warnings = request.tx is None and not ctx.call_stack.programs
+        warnings = find_form_warnings(statement) if shows_warnings else ()
+        _add_warnings(ctx, warnings)
+        cached, params = await self._planning.plan_any(ctx, statement)
+        if shows_warnings:
+            _add_warnings(ctx, cached.hint_warnings)
+        catalog = self._services.engine.catalog
+        result = await self._start(ctx, request, cached, params, statement.text)
+        if request.text is not None and statement.sample is None and self._services.engine.catalog is catalog:
+            learn_text(self._text_cache, self._services, request.text, statement, cached, params, warnings)
+        if not cached.headings:
+            return result
+        name = partial(name_result_columns, result, cached.headings, params, literal_texts(statement))
+        return await asyncio.to_thread(name) if len(cached.headings) > _WIDE_RESULT_THRESHOLD else name()
+
+    async def _start(
+        self, ctx: SessionContext, request: Request, cached: CachedPlan, params: Sequence[Value], sql: str
+    ) -> Result:
+        """Check that the session may run a plan, and run it. A schema change needs `sql` for the binary log."""
+        if request.tx is not None:
+            check_nested_plan(self._services, ctx, request.tx, cached.plan)
+        self._planning.check_privileges(ctx, cached)
+        if request.tx is not None:
+            return await run_nested_plan(ctx, request.tx, cached.plan, params)
+        result = await run_plan(self._services, ctx, cached.plan, params, sql)
+        if isinstance(result, EncodedResult):
+            result.rerun = lambda tx: self.run_inner(ctx, request.read_statement(), tx)
+        return result
+
+    async def _control_transaction(self, ctx: SessionContext, statement: Statement, text: ClientText | None) -> Result:
+        ok = await verbs.run_transaction_control(self._services, ctx, statement)
+        if text is not None and not statement.literals:
+            names = found.literals if statement.type in verbs.SAVEPOINT_KEYWORDS and (found := cut(text.sql)) else ()
+            learn_text(self._text_cache, self._services, text, statement, None, names)
+        return ok
+
+    async def _run_dynamic_sql(self, ctx: SessionContext, statement: Statement) -> Result:
+        """Run PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], or DEALLOCATE|DROP PREPARE name."""
+        if statement.type == "EXECUTE":
+            source, bound = sql_prepare.bind_execute(ctx, statement)
+            request = make_request(bound)
+            limit_ms = 0 if ctx.call_stack.programs else get_time_limit_ms(ctx, bound.type, request.hints)
+            with use_database_of(source, self._services.engine, ctx):
+                work = self.run(ctx, request)
+                return await (run_within(self._services, ctx, limit_ms, work) if limit_ms else work)
+        if statement.type == "PREPARE":
+            name, sql = sql_prepare.parse_prepare(ctx, statement)
+            ctx.prepared_sql.pop(name, None)  # also if the new statement is invalid
+            ctx.prepared_sql[name] = (await self.prepare(ctx, ctx.make_source(sql))).source
+            if ctx.statement.running is not None and ctx.statement.running.type == "PREPARE":
+                ctx.statement.running.privileges.clear()  # no table has been used yet
+            return Ok(info="Statement prepared")
+        sql_prepare.deallocate(ctx, statement)
+        return Ok()
+
+
+def _is_dynamic_sql(statement: Statement) -> bool:
+    if statement.type == "DROP":
+        return len(statement.tokens) > 1 and statement.tokens[1].upper() == "PREPARE"
+    return statement.type in DYNAMIC_SQL
+
+
+def _drop_cached_plan(request: Request) -> Request:
+    """Return the request for an attempt that plans the statement."""
+    return request if request.known is None else make_request(request.read_statement())
+
+
+def _add_warnings(ctx: SessionContext, warnings: Sequence[FormWarning]) -> None:
+    for number, message in warnings:
+        ctx.warn("Warning", number, message)
