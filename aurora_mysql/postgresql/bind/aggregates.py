@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.core.programs.operands import AggregateFunction
 from aurora_mysql.postgresql.bind.comparisons import NULL, TRUE, make_sort_key
 from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.bind.values import cast
 from aurora_mysql.postgresql.tree import Node
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm
+from aurora_mysql.sql.bound_tree.calls import Call
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate
+from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 
-#: Whether each of these returns the greatest value.
-_EXTREMES = {"min": False, "max": True, "bool_and": False, "bool_or": True, "every": False}
+_EXTREMES = {"min": "min", "max": "max", "bool_and": "min", "bool_or": "max", "every": "min"}
 
 
 def bind_aggregate(scope: RowScope, node: Node) -> Bound:
@@ -32,13 +32,13 @@ def _bind(scope: RowScope, node: Node) -> Bound:
     value = args[0] if args else Bound(TRUE, result)
     if node["aggfilter"]:
         branches = scope.bind(node["aggfilter"]).expr, value.expr, NULL
-        value = Bound(tree.Case(value.type.sql_type, branches), value.type)
-    distinct = (make_sort_key(value),) if node["aggdistinct"] else ()
+        value = Bound(Case(value.type.sql_type, branches), value.type)
+    is_distinct = bool(node["aggdistinct"])
+    keys = (make_sort_key(value),) if is_distinct or name in _EXTREMES else ()
 
-    def add(function: AggregateFunction, *order: OrderTerm) -> Expr:
-        own = result.sql_type
-        aggregate = tree.Aggregate(
-            own, (value.expr,), block=scope.block, function=function, distinct=distinct, order=order
+    def add(operation: str) -> Expr:
+        aggregate = BoundAggregate(
+            result.sql_type, (value.expr,), operation=operation, block=scope.block, is_distinct=is_distinct, keys=keys
         )
         scope.aggregates.append(aggregate)
         return aggregate
@@ -47,12 +47,11 @@ def _bind(scope: RowScope, node: Node) -> Bound:
         return Bound(add("count"), result)
     # Of equal numerics and floats, PostgreSQL returns the last, which may be printed differently.
     if name in _EXTREMES and (value.type.family != "numeric" or value.column is not None):
-        key = make_sort_key(value)
-        return Bound(add("first", OrderTerm(key, key, _EXTREMES[name])), result._replace(typmod=value.type.typmod))
+        return Bound(add(_EXTREMES[name]), result._replace(typmod=value.type.typmod))
     if name == "sum" and value.type.family in ("int", "numeric", "double"):
         total = Bound(add("sum"), result)
         return cast(total, result, opcodes.Postgresql.integer("int8")) if result.family == "int" else total
     if name == "avg" and value.type.family in ("int", "numeric"):
         operands = add("sum"), add("count")
-        return Bound(tree.Call(result.sql_type, operands, opcode=opcodes.Postgresql.DIVIDE_NUMERICS), result)
+        return Bound(Call(result.sql_type, operands, opcode=opcodes.Postgresql.DIVIDE_NUMERICS), result)
     raise NoOpcode

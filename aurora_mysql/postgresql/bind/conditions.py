@@ -10,17 +10,16 @@ from aurora_mysql.postgresql.bind.comparisons import (
     NULL,
     TRUE,
     compare,
-    negate,
     test_list,
     test_membership,
-    test_null,
 )
 from aurora_mysql.postgresql.bind.scope import Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
 from aurora_mysql.postgresql.translate.conditions import list_operands
 from aurora_mysql.postgresql.tree import Node
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.expressions import Expr, Let
+from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
+from aurora_mysql.sql.bound_tree.predicates import And, Comparison, Or, is_null, negate
 from aurora_mysql.sql.type_rules.types import BOOL
 
 
@@ -32,19 +31,19 @@ def _bind_logic(scope: RowScope, node: Node) -> Bound:
     if node["boolop"] == "not":
         return make_condition(scope, negate(scope.bind(node["args"][0]).expr))
     operands = tuple(operand.expr for operand in scope.bind_all(list_operands(node)))
-    return make_condition(scope, (tree.And if node["boolop"] == "and" else tree.Or)(BOOL, operands))
+    return make_condition(scope, (And if node["boolop"] == "and" else Or)(BOOL, operands))
 
 
 def _bind_null_test(scope: RowScope, node: Node) -> Bound:
     if node["argisrow"]:
         raise NoOpcode
-    is_null = test_null(scope.bind(node["arg"]).key)
-    return make_condition(scope, negate(is_null) if node["nulltesttype"] else is_null)
+    test = is_null(scope.bind(node["arg"]).key)
+    return make_condition(scope, negate(test) if node["nulltesttype"] else test)
 
 
 def _bind_boolean_test(scope: RowScope, node: Node) -> Bound:
     number, is_negated = divmod(node["booltesttype"], 2)
-    test = tree.Comparison(BOOL, (scope.bind(node["arg"]).expr, (TRUE, FALSE, NULL)[number]), operator="<=>")
+    test = Comparison(BOOL, (scope.bind(node["arg"]).expr, (TRUE, FALSE, NULL)[number]), operator="<=>")
     return make_condition(scope, negate(test) if is_negated else test)
 
 
@@ -61,9 +60,7 @@ def _bind_distinct(scope: RowScope, node: Node) -> Bound:
 def _bind_nullif(scope: RowScope, node: Node) -> Bound:
     value, other = _bind_equal_pair(scope, node)
     own = value.type.sql_type
-    return Bound(
-        tree.Let(own, (value.expr, tree.Case(own, (compare("=", value, other), NULL, value.expr)))), value.type
-    )
+    return Bound(Let(own, (value.expr, Case(own, (compare("=", value, other), NULL, value.expr)))), value.type)
 
 
 def _unify(scope: RowScope, type_oid: int, branches: Sequence[Bound]) -> ValueType:
@@ -74,7 +71,7 @@ def _unify(scope: RowScope, type_oid: int, branches: Sequence[Bound]) -> ValueTy
 def _bind_coalesce(scope: RowScope, node: Node) -> Bound:
     args = scope.bind_all(node["args"])
     own = _unify(scope, node["coalescetype"], args)
-    return Bound(tree.Coalesce(own.sql_type, tuple(arg.expr for arg in args)), own)
+    return Bound(Coalesce(own.sql_type, tuple(arg.expr for arg in args)), own)
 
 
 def _bind_case(scope: RowScope, node: Node) -> Bound:
@@ -82,8 +79,8 @@ def _bind_case(scope: RowScope, node: Node) -> Bound:
     conditions = scope.with_operands(subjects).bind_all([branch["expr"] for branch in node["args"]])
     results = scope.bind_all([*(branch["result"] for branch in node["args"]), node["defresult"]])
     own, pairs = _unify(scope, node["casetype"], results), zip(conditions, results, strict=False)
-    case = tree.Case(own.sql_type, (*(part.expr for pair in pairs for part in pair), results[-1].expr))
-    return Bound(tree.Let(own.sql_type, (subjects[0].expr, case)) if subjects else case, own)
+    case = Case(own.sql_type, (*(part.expr for pair in pairs for part in pair), results[-1].expr))
+    return Bound(Let(own.sql_type, (subjects[0].expr, case)) if subjects else case, own)
 
 
 def _bind_array_comparison(scope: RowScope, node: Node) -> Bound:

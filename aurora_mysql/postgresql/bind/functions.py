@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.bind.comparisons import compare, negate
+from aurora_mysql.postgresql.bind.comparisons import compare
 from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
 from aurora_mysql.postgresql.bind.values import cast, check_label, convert_time, read_clock
@@ -18,8 +18,9 @@ from aurora_mysql.postgresql.translate.constants import decode_constant
 from aurora_mysql.postgresql.translate.expressions import check_collation
 from aurora_mysql.postgresql.translate.functions import OPCODES
 from aurora_mysql.postgresql.tree import Node
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.calls import Call, Cast, Random
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr
+from aurora_mysql.sql.bound_tree.predicates import PrefixMatch, negate
 from aurora_mysql.sql.type_rules import types as sql_types
 
 _DAY_US = 86_400_000_000
@@ -27,21 +28,21 @@ _TIMES = ("date", "timestamp", "timestamptz")
 _CASTS = ("int2", "int4", "int8", "numeric", "float4", "float8", "text", "varchar", "bpchar", *_TIMES)
 #: The families whose text the core prints and reads as PostgreSQL does.
 _PRINTED = ("text", "bool", "int", "numeric", "real", "double", "uuid", "enum", "json", "jsonb", *_TIMES)
-_SPACE = tree.Constant(sql_types.STRING, value=" ")
+_SPACE = Constant(sql_types.STRING, value=" ")
 _ADD_MONTHS, _ADD_MICROSECONDS = opcodes.Date.add_months(1), opcodes.Date.add_microseconds(1)
 
 
 def generate_uuid(binding: Binding) -> Bound:
     own = binding.find_type(types.UUID)
-    volatile = tree.Random(sql_types.DOUBLE)  # with this operand, each row gets a value of its own
-    return Bound(tree.Call(own.sql_type, (volatile,), opcode=opcodes.Postgresql.RANDOM_UUID), own)
+    volatile = Random(sql_types.DOUBLE)  # with this operand, each row gets a value of its own
+    return Bound(Call(own.sql_type, (volatile,), opcode=opcodes.Postgresql.RANDOM_UUID), own)
 
 
 def _call(name: str, args: Sequence[Bound], result: ValueType) -> Bound:
     opcode = OPCODES.get((name, " ".join(arg.type.family for arg in args)))
     if opcode is None:
         raise NoOpcode
-    value = Bound(tree.Call(result.sql_type, tuple(arg.expr for arg in args), opcode=opcode), result)
+    value = Bound(Call(result.sql_type, tuple(arg.expr for arg in args), opcode=opcode), result)
     return (
         cast(value, result, opcodes.Postgresql.integer(result.describe()))
         if result.oid in (types.INT2, types.INT4)
@@ -50,7 +51,7 @@ def _call(name: str, args: Sequence[Bound], result: ValueType) -> Bound:
 
 
 def _trim_end(text: Expr) -> Expr:
-    return tree.Cast(text.type, (text, _SPACE), opcode=opcodes.String.trim(leading=False, trailing=True))
+    return Cast(text.type, (text, _SPACE), opcode=opcodes.String.trim(leading=False, trailing=True))
 
 
 def _convert(binding: Binding, value: Bound, target: ValueType) -> Bound:
@@ -111,8 +112,8 @@ def _match_pattern(name: str, text: Bound, pattern: Bound) -> Expr:
         raise NoOpcode
     operands, opcode = (text.expr, pattern.expr), opcodes.String.like(name.endswith("*"))
     if name == "~~":
-        return tree.PrefixMatch(sql_types.BOOL, operands, opcode=opcode, collation=COLLATION)
-    matches = tree.Call(sql_types.BOOL, operands, opcode=opcode)
+        return PrefixMatch(sql_types.BOOL, operands, match_collation="", escape="\\", collation=COLLATION)
+    matches = Call(sql_types.BOOL, operands, opcode=opcode)
     return negate(matches) if name.startswith("!") else matches
 
 
@@ -123,8 +124,8 @@ def _add_interval(binding: Binding, time: Bound, interval: Node, sign: int) -> B
         raise NoOpcode
     expr = time.expr
     for opcode, amount in ((_ADD_MONTHS, months), (_ADD_MICROSECONDS, days * _DAY_US + time_us)):
-        operands = expr, tree.Constant(sql_types.INT, value=sign * amount)
-        expr = tree.Call(time.type.sql_type, operands, opcode=opcode)
+        operands = expr, Constant(sql_types.INT, value=sign * amount)
+        expr = Call(time.type.sql_type, operands, opcode=opcode)
     return Bound(expr, time.type)
 
 

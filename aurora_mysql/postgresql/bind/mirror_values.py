@@ -13,8 +13,8 @@ from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.translate.expressions import has_effects
 from aurora_mysql.postgresql.tree import Node, get_type, walk
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.calls import PythonCall
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.result import Value
 
@@ -100,4 +100,4 @@ def ask_mirror(scope: RowScope, node: Node) -> Bound:
         raise RestartInDuckDB
 
     operands = tuple(one.expr for one in values.inputs)
-    return Bound(tree.PythonCall(own.sql_type, operands, function=PythonFunction(compute, may_wait=True)), own)
+    return Bound(PythonCall(own.sql_type, operands, function=PythonFunction(compute, may_wait=True)), own)

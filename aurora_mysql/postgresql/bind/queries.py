@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.postgresql.bind import conditions, functions, values
 from aurora_mysql.postgresql.bind.aggregates import bind_aggregate
-from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sort_key, negate, test_null
+from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sort_key
 from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.mirror.builtins import Builtins
@@ -21,10 +21,16 @@ from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import ALL, ANY, EXISTS, RTE_CTE, RTE_RELATION, RTE_SUBQUERY, SCALAR, WITH_TIES, Node
-from aurora_mysql.sql.bind.row_forms.conversions import make_text_sort_key
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Groups, Join, Select, list_sources
-from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Source, TableSource
+from aurora_mysql.sql.bound_tree.calls import Cast
+from aurora_mysql.sql.bound_tree.conversions import make_text_sort_key
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr
+from aurora_mysql.sql.bound_tree.groups import Groups, OrderTerm
+from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
+from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null, negate
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
+from aurora_mysql.sql.bound_tree.sources import DerivedSource, Join, TableSource, list_sources
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, Scalar
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.plan.dependencies import VOLATILE
 from aurora_mysql.sql.type_rules.types import BOOL, INT, from_column_type
@@ -130,7 +136,7 @@ def finish_query(scope: RowScope, select: Select, items: Sequence[Expr]) -> Sele
         items=tuple(items),
         distinct=distinct,
         order=order,
-        offset=offset and tree.Coalesce(INT, (offset, FALSE)),
+        offset=offset and Coalesce(INT, (offset, FALSE)),
         limit=_bind_count(scope, query["limitCount"]),
     )
     return _add_read_order(scope, select) if ties is None else select
@@ -151,8 +157,8 @@ def _list_order(scope: RowScope, clause: Node, key: Expr) -> Iterator[OrderTerm]
         raise NeedsDuckDB
     # The row executor sorts NULL first.
     if clause["nulls_first"] == (operator == ">") and _may_be_null(scope, key):
-        is_null = test_null(key)
-        yield OrderTerm(is_null, is_null, clause["nulls_first"])
+        test = is_null(key)
+        yield OrderTerm(test, test, clause["nulls_first"])
     yield OrderTerm(key, key, operator == ">")
 
 
@@ -167,7 +173,7 @@ def _bind_count(scope: RowScope, node: Node | None) -> Expr | None:
         return None
     if any(find_outer_nodes(node)):
         raise NeedsDuckDB
-    return tree.Cast(INT, (scope.bind(node).expr,), opcode=opcodes.Postgresql.NOT_NEGATIVE)
+    return Cast(INT, (scope.bind(node).expr,), opcode=opcodes.Postgresql.NOT_NEGATIVE)
 
 
 def _bind_item(scope: RowScope, node: Node) -> Join | Source:
@@ -224,9 +230,9 @@ def _derive(select: Select, items: Sequence[Bound]) -> tuple[DerivedSource, list
 def _bind_sublink(scope: RowScope, node: Node) -> Bound:
     kind, (select, items) = node["subLinkType"], bind_query(scope, node["subselect"])
     if kind == EXISTS:
-        return conditions.make_condition(scope, tree.Exists(BOOL, query=select))
+        return conditions.make_condition(scope, Exists(BOOL, query=select))
     if kind == SCALAR:
-        return Bound(tree.Scalar(items[0].expr.type, query=select), items[0].type)
+        return Bound(Scalar(items[0].expr.type, query=select), items[0].type)
     if kind not in (ALL, ANY):
         raise NeedsDuckDB
     source, columns = _derive(select, items)
@@ -234,18 +240,24 @@ def _bind_sublink(scope: RowScope, node: Node) -> Bound:
     if VOLATILE in scope.binding.planner.dependencies.find_all((test, select)):
         raise NeedsDuckDB
     decisive = test if kind == ANY else negate(test)
-    is_found, is_unknown = (
-        tree.Exists(BOOL, query=Select(sources=source, where=(one,))) for one in (decisive, test_null(test))
-    )
-    result = tree.Case(BOOL, (is_found, TRUE, is_unknown, NULL, FALSE))
-    if kind == ALL:
-        return conditions.make_condition(scope, negate(result))
-    if isinstance(test, tree.Comparison) and test.operator == "=" and test.operands[1] is columns[0].expr:
-        searched = tree.InQuery(
-            BOOL, (result, is_found), subject=test.operands[0], values=select, collation=test.collation
+    searches = [Select(sources=source, where=(one,)) for one in (decisive, is_null(test))]
+    if kind == ANY and isinstance(test, Comparison) and test.operator == "=" and test.args[1] is columns[0].expr:
+        searched = InQuery(
+            BOOL,
+            operation="in_query",
+            query=select,
+            operator="=",
+            test=test,
+            source=source,
+            searches=searches,
+            subject=test.args[0],
+            values=select,
+            collation=test.collation,
         )
         return conditions.make_condition(scope, searched)
-    return conditions.make_condition(scope, result)
+    is_found, is_unknown = (Exists(BOOL, query=search) for search in searches)
+    result = Case(BOOL, (is_found, TRUE, is_unknown, NULL, FALSE))
+    return conditions.make_condition(scope, negate(result) if kind == ALL else result)
 
 
 _HANDLERS: dict[str, Handler] = {

@@ -7,14 +7,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from aurora_mysql.core.programs.postgresql import Parameter
+from aurora_mysql.core.programs import postgresql as native
 from aurora_mysql.postgresql.bind.value_types import UNREAD, Bound, NoOpcode, ValueType, find_type
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.scope import Scope
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.tree import Node
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
+from aurora_mysql.sql.bound_tree.expressions import Expr, Parameter
+from aurora_mysql.sql.bound_tree.groups import Block, BoundAggregate
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import TableSource
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
 from aurora_mysql.sql.plan.joins import AccessPlanner
@@ -39,13 +43,14 @@ class Binding:
     zone: dt.tzinfo | None
     handlers: Mapping[str, Handler]
     ask_mirror: Handler | None = None
-    parameters: list[Parameter] = field(default_factory=list)
+    parameters: list[native.Parameter] = field(default_factory=list)
     tables: list[TableSource] = field(default_factory=list)
     planner: AccessPlanner = field(default_factory=AccessPlanner)
 
     def __post_init__(self) -> None:
         self.parameters = [UNREAD] * len(self.statement.param_types)
-        self.clock = tree.Parameter(sql_types.datetime(6), index=len(self.parameters))
+        self.clock = Parameter(sql_types.datetime(6), index=len(self.parameters))
+        self.row_context = RowContext(self.zone or dt.UTC)
         self.first_input = len(self.parameters) + 1
 
     def find_type(self, oid: int, typmod: int = -1) -> ValueType:
@@ -63,8 +68,8 @@ class Binding:
         self, query: Query, input_count: int = 0, locks: Mapping[TableSource, Lock] | None = None
     ) -> RowProgram:
         """Return the program of a query. Raises NeedsDuckDB."""
-        count, zone = self.first_input + input_count, self.zone or dt.UTC
-        return compile_query(query, self.planner, count, zone, locks=locks, has_packed_lists=True)
+        count = self.first_input + input_count
+        return compile_query(query, self.planner, count, self.row_context, locks=locks, has_packed_lists=True)
 
 
 @dataclass(frozen=True, eq=False)
@@ -78,10 +83,10 @@ class RowScope(Scope[Bound]):
 
     binding: Binding
     tables: dict[int, TableSource] = field(default_factory=dict)
-    derived: dict[int, tree.Source] = field(default_factory=dict)
-    nullable: set[tree.Source] = field(default_factory=set)
-    block: tree.Block = field(default_factory=tree.Block)
-    aggregates: list[tree.Aggregate] = field(default_factory=list)
+    derived: dict[int, Source] = field(default_factory=dict)
+    nullable: set[Source] = field(default_factory=set)
+    block: Block = field(default_factory=Block)
+    aggregates: list[BoundAggregate] = field(default_factory=list)
     #: The nodes that are bound already, by their ids. Each entry keeps its node alive.
     _bound: dict[int, tuple[Node, Bound]] = field(default_factory=dict)
 

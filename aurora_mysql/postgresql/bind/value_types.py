@@ -15,7 +15,7 @@ from aurora_mysql.core.programs.postgresql import TypeName
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.column_types import COLLATION
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.lower.rows.assembler import describe_zone
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.type_rules import types as sql_types

@@ -20,8 +20,8 @@ from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType,
 from aurora_mysql.postgresql.mirror.schema import Attribute
 from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant
 from aurora_mysql.postgresql.tree import CLIENT_PARAM, COLUMN_PARAM, Node
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.calls import Cast
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Parameter
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.type_rules.types import MAX_DIGITS, from_column_type
 
@@ -36,7 +36,7 @@ def cast(value: Bound, target: ValueType, *conversions: Opcode) -> Bound:
     """Convert a value to another type by applying the opcodes in order."""
     expr = value.expr
     for opcode in conversions:
-        expr = tree.Cast(target.sql_type, (expr,), opcode=opcode)
+        expr = Cast(target.sql_type, (expr,), opcode=opcode)
     return Bound(expr, target, None if conversions else value.column)
 
 
@@ -45,7 +45,7 @@ def check_label(value: Bound) -> Bound:
     if value.type.family != "enum":
         return value
     operands = value.expr, *list_labels(value)
-    return Bound(tree.Cast(value.type.sql_type, operands, opcode=opcodes.Postgresql.LABEL), value.type)
+    return Bound(Cast(value.type.sql_type, operands, opcode=opcodes.Postgresql.LABEL), value.type)
 
 
 def read_stored(binding: Binding, column: Column, attribute: Attribute, stored: Expr) -> Bound:
@@ -123,7 +123,7 @@ def _bind_constant(scope: RowScope, node: Node) -> Bound:
         raise NoOpcode
     if (values := _get_reader(own.name).decode([data])) is None:
         raise NoOpcode
-    return Bound(tree.Constant(own.sql_type, value=values[0]), own)
+    return Bound(Constant(own.sql_type, value=values[0]), own)
 
 
 def _bind_parameter(scope: RowScope, node: Node) -> Bound:
@@ -136,7 +136,7 @@ def _bind_parameter(scope: RowScope, node: Node) -> Bound:
     if own.oid != node["paramtype"]:
         raise NoOpcode  # only the mirror checks a domain
     binding.parameters[index] = own.describe_parameter()
-    return check_label(Bound(tree.Parameter(own.sql_type, index=index), own))
+    return check_label(Bound(Parameter(own.sql_type, index=index), own))
 
 
 def _bind_keyword(scope: RowScope, node: Node) -> Bound:

@@ -10,8 +10,13 @@ from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.postgresql.explain.nodes import PlanNode, add_subplan, make_node
 from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.mirror.names import name_index, split_name
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select
+from aurora_mysql.sql.bound_tree.calls import Call, Cast
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr
+from aurora_mysql.sql.bound_tree.groups import OrderTerm
+from aurora_mysql.sql.bound_tree.predicates import Comparison
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.plan.dependencies import expand_order
 from aurora_mysql.sql.plan.joins import Loop, Loops
 from aurora_mysql.sql.plan.searches import Range, Search
@@ -20,14 +25,14 @@ from aurora_mysql.sql.statements.select.explain.traditional import list_subqueri
 
 
 class RowPlanWriter(ExpressionWriter):
-    def describe(self, select: tree.Query) -> PlanNode:
+    def describe(self, select: Query) -> PlanNode:
         assert isinstance(select, Select), "DuckDB runs the other queries"
         plan, groups = self._planner.plan(select), select.groups
         self._merged.update(plan.merged)
         if (extremes := self._planner.plan_extremes(select)) is not None:
             node, subqueries = self._describe_loops(Loops()), [one.query for one in extremes]
         else:
-            node, subqueries = self._describe_loops(plan.loops), list_subqueries(plan, select)
+            node, subqueries = self._describe_loops(plan.loops), list_subqueries(self._trace.context, plan, select)
         if groups is not None and extremes is None:
             details: PlanNode = {"Group Key": self._list_terms(groups.keys)} if groups.keys else {"Plan Rows": 1}
             node = make_node("Aggregate", node) | details
@@ -92,23 +97,23 @@ class RowPlanWriter(ExpressionWriter):
         condition = " OR ".join(f"({self._format_range(one, names)})" for one in ranges if one.restrictions)
         return node | {"Index Cond": condition} if condition else node
 
-    def _describe_conditions(self, key: str, conditions: Sequence[tree.Expr]) -> PlanNode:
+    def _describe_conditions(self, key: str, conditions: Sequence[Expr]) -> PlanNode:
         """Print equal texts once: the binder repeats a comparison of strings in MySQL's collation."""
         return {key: " AND ".join(dict.fromkeys(map(self._format, conditions)))} if conditions else {}
 
-    def _list_terms(self, terms: Sequence[tree.OrderTerm]) -> list[str]:
+    def _list_terms(self, terms: Sequence[OrderTerm]) -> list[str]:
         return list(dict.fromkeys(self._format(term.value) + " DESC" * term.descends for term in terms))
 
-    def _format(self, expr: tree.Expr) -> str:
+    def _format(self, expr: Expr) -> str:
         match expr:
-            case tree.Comparison(operator="<=>", operands=(value, tree.Constant(value=None))):
+            case Comparison(operator="<=>", args=(value, Constant(value=None))):
                 return f"({self._format(value)} IS NULL)"
             case (
-                tree.Cast(opcode=Opcode(family="postgresql"))
-                | tree.Call(opcode=Opcode(family="convert") | opcodes.Postgresql.RANK)
+                Cast(opcode=Opcode(family="postgresql"))
+                | Call(opcode=Opcode(family="convert") | opcodes.Postgresql.RANK)
             ):
-                return self._format(expr.operands[0])
-            case tree.Constant(value=str() as text):
+                return self._format(expr.args[0])
+            case Constant(value=str() as text):
                 return quote_literal(text)
         return super()._format(expr)
 

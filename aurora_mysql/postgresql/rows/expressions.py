@@ -20,8 +20,9 @@ from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import Parameter, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.expressions import Parameter
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.lower.rows.attempt import Attempt
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 

@@ -24,9 +24,9 @@ from aurora_mysql.postgresql.rows.results import encode_texts
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.expressions import Parameter
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.run.row_runner import try_run
@@ -90,7 +90,7 @@ class RowQuery:
         rows = [column for index in stored for column in list_stored(scope.tables[index])]
         select = finish_query(scope, select, [*(item.expr for item in items), *rows])
         if takes_limit:
-            select = replace(select, offset=None, limit=tree.Parameter(types.INT, index=binding.first_input))
+            select = replace(select, offset=None, limit=Parameter(types.INT, index=binding.first_input))
         self._program = self._compile(select)
         self._codec = make_codec(binding.parameters, self._columns, binding.zone)
 

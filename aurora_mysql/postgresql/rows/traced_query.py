@@ -11,8 +11,8 @@ from aurora_mysql.postgresql.bind.mirror_values import Inputs
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Session
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB
+from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.lower.rows.attempt import Found
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.result import Value
@@ -47,7 +47,8 @@ class TracedQuery(RowQuery):
         return len(rows or ())
 
     def _compile(self, select: Select) -> RowProgram:
-        self.select, self.trace = select, Trace(self._binding.planner, is_complete=False)
+        self.select = select
+        self.trace = Trace(self._binding.planner, self._binding.row_context, is_complete=False)
         return super()._compile(select)
 
     async def _run(self, tx: Transaction, inputs: Inputs, *, latest: bool) -> Found | None:

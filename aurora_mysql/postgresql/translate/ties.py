@@ -13,7 +13,7 @@ from aurora_mysql.postgresql.translate.comparisons import make_tie_key
 from aurora_mysql.postgresql.translate.scope import Projection, SqlScope
 from aurora_mysql.postgresql.translate.values import Value
 from aurora_mysql.postgresql.tree import walk
-from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER
 from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key, strip_collation
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.type_rules.types import from_column_type

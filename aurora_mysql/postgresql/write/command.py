@@ -33,9 +33,11 @@ from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.defaults import bind_default
 from aurora_mysql.postgresql.write.target import Assignments, Target, is_default
 from aurora_mysql.postgresql.write.violations import is_exact
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Select, SetOperation
-from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
+from aurora_mysql.sql.bound_tree.expressions import Expr, Parameter
+from aurora_mysql.sql.bound_tree.groups import Block
+from aurora_mysql.sql.bound_tree.queries import Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.statements.row_writer.description import describe_table
@@ -82,7 +84,8 @@ def build_insert(
     level, select = enter_query(
         builder.root, {**node, "jointree": {"fromlist": None, "quals": None}} if has_list else node
     )
-    branches, defaults = list[Query](), list[list[int]]()
+    branches: list[Select] = []
+    defaults: list[list[int]] = []
     for row in rows:
         values = [
             write_stored(codec.column, level.bind(row[at]))
@@ -90,13 +93,10 @@ def build_insert(
             else bind_default(level.binding, codec)
             for at, codec in enumerate(columns)
         ]
-        branches.append(replace(select, block=tree.Block(), items=tuple(value or NULL for value in values)))
+        branches.append(replace(select, block=Block(), items=tuple(value or NULL for value in values)))
         defaults.append([at for at, value in enumerate(values) if value is None])
-    query = (
-        branches[0]
-        if len(branches) == 1
-        else SetOperation("union", False, tuple(branches), CurrentRow("", len(columns)), ())
-    )
+    outputs = [OutputColumn("", item.type) for item in branches[0].items]
+    query = branches[0] if len(branches) == 1 else SetOperation(columns=outputs, operator="union", branches=branches)
     arbiters = [] if clause is None else clause.arbiters
     if not all(is_exact(target.table, index) for index in arbiters):
         raise NeedsDuckDB
@@ -147,7 +147,7 @@ class _Builder:
         scope, binding = self._target.scope, self.root.binding
         level = self.root.enter(scope.tree)
         columns = enumerate(scope.table.columns * len(indexes), binding.first_input)
-        inputs: list[Expr] = [tree.Parameter(from_column_type(column.type), index=at) for at, column in columns]
+        inputs: list[Expr] = [Parameter(from_column_type(column.type), index=at) for at, column in columns]
         for number, index in enumerate(indexes):
             add_row(level, index, scope.relation.oid, inputs[number * self._width :])
         return level, inputs

@@ -15,7 +15,7 @@ from aurora_mysql.postgresql.mirror.definitions import CURRENT_TIME, RANDOM_UUID
 from aurora_mysql.postgresql.rows.clock import format_now
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT

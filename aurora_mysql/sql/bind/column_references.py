@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error
@@ -17,8 +15,7 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read
 from aurora_mysql.sql.bind.select_aliases import try_bind_alias
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.functions.aggregates import contains_window
@@ -35,7 +32,7 @@ def _is_listed(column: RelationColumn, scope: Scope) -> bool:
 
 
 @binds(exp.Column)
-def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
+def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> Expr:
     if isinstance(node.this, exp.Star):
         raise mysql_error(ER.PARSE_ERROR, "*", 1)
     context, name, table = binder.context, node.name, node.table
@@ -70,17 +67,17 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
     group = scope.group
     if owner is not scope and group is not None and group.rollup and group.has(column) and not scope.aggregate_depth:
         return group.columns[column]
-    e = check_grouping(bind_column(context, column), owner, node)
+    new_row = None
     if binder.state is not None and owner is binder.state.scope:
         if owner is not scope:
             binder.state.outer_reads.add(id(node))
-        if READS_NEW_VALUE in node.meta:
-            value = tree.ColumnRef(column.type, source=binder.state.new_row, position=column.position)
-            e.row_form = replace(e.row_form, operands=(value,)) if isinstance(e.row_form, tree.LocalTime) else value
+        if READS_NEW_VALUE.is_on(node):
+            new_row = binder.state.new_row
+    e = check_grouping(bind_column(context, column, new_row), owner, node)
     return read_branch_text(e, column) if owner.group is None else e
 
 
-def _read_alias(name: str, scope: Scope) -> BoundExpr:
+def _read_alias(name: str, scope: Scope) -> Expr:
     if scope.clause == "having clause" and name.lower() in scope.items and contains_window(scope.items[name.lower()]):
         raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_ALIAS_USE, name)
     return scope.aliases[name.lower()]

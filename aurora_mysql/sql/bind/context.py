@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bound_tree.effects import RowCall, SessionCall, SystemTableUse
-from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.typed import Typed
@@ -52,7 +52,7 @@ class BindContext:
     may_mix_strings: bool = False
     #: The statement has a recursive CTE.
     recursive: bool = False
-    #: Only the row forms are used, so no result column needs the value of a literal.
+    #: Only the row executor runs the statement, so no result column needs the value of a literal.
     is_for_rows_only: bool = False
     #: Set for a value that is compiled for one execution of a write. It is "shared" by all rows, or is in VALUES.
     written_value: Literal["shared", "single"] | None = None

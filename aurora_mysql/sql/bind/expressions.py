@@ -1,9 +1,8 @@
-"""Binds an expression: finds the rule for each syntax node, and adds its row form. Unknown nodes raise 1235."""
+"""Binds an expression: finds the rule for each syntax node, and checks its operands. Unknown nodes raise 1235."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import TypeVar
+from collections.abc import Sequence
 
 from sqlglot import exp
 
@@ -24,16 +23,13 @@ from aurora_mysql.sql.bind.operations.stored_functions import bind_stored_call
 from aurora_mysql.sql.bind.operations.subqueries import bind_exists
 from aurora_mysql.sql.bind.operations.windows import bind_window
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
-from aurora_mysql.sql.bind.row_forms.conversions import to_condition
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
-from aurora_mysql.sql.bind.row_forms.single_node import compute_in_duckdb
 from aurora_mysql.sql.bind.rules import RULES, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bind.string_mixes import find_refused_mix
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
-from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase, BoundSubquery
+from aurora_mysql.sql.bound_tree.conversions import make_condition
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
@@ -42,12 +38,8 @@ from aurora_mysql.sql.functions.column_coercion import is_internal_call
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
 from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS
 from aurora_mysql.sql.parse.tokens.keywords import word_set
-from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import find_literal_conflict
 
-_Node = TypeVar("_Node", bound=BoundExpr)
-#: DuckDB runs a statement with more nodes.
-_MAX_ROW_FORMS = 5000
 _SYMBOLS = {
     "add": "+", "sub": "-", "neg": "-", "mul": "*", "div": "/", "mod": "%", "intdiv": "DIV",
     "lt": "<", "lte": "<=", "gt": ">", "gte": ">=", "bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^",
@@ -71,7 +63,7 @@ class ExpressionBinder:
         #: The number of nodes so far with `has_literals`.
         self._literal_count = 0
 
-    def bind(self, node: exp.Expression, scope: Scope) -> BoundExpr:
+    def bind(self, node: exp.Expression, scope: Scope) -> Expr:
         """Bind one scalar expression. Raises the error that MySQL reports for it, or 1235 if it is unsupported."""
         literal_count = self._literal_count
         if scope.group is None or scope.aggregate_depth or (e := find_grouped(self.context, node, scope)) is None:
@@ -81,57 +73,45 @@ class ExpressionBinder:
         self.context.node_count += 1
         self._literal_count += e.has_literals
         e.has_literals = self._literal_count > literal_count
-        if e.operation in _NUMERIC_OPERATIONS and any(arg.type.is_geometry for arg in e.args):
-            self.context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, _SYMBOLS.get(e.operation, e.operation)))
-        may_mix = (self.context.may_mix_strings or e.type.conflict) and len(e.args) > 1
-        if may_mix and (error := find_refused_mix(e, self.context.settings.character_set_connection)):
-            self.context.warn_extension(error)
-        if e.args and self.context.plan_ctx.placeholders:
-            _note_numeric_placeholders(self.context.plan_ctx, e)
+        if e.args and (operands := e.operands):
+            self._check_operands(e, operands)
         if self.state is not None:
-            if ASSIGNED_ITEMS in node.meta:
+            if ASSIGNED_ITEMS.is_on(node):
                 e = bind_target_read(self.state, node, e)
-            self.state.record(self.context, node, scope, e)
+            self.state.record(node, scope, e)
         return e
 
-    def bind_condition(self, node: exp.Expression, scope: Scope) -> tuple[BoundExpr, tree.Expr]:
-        """Bind the condition of WHERE, ON or HAVING. Also return its row form as a truth value."""
-        was_in_condition, self.context.is_in_condition = self.context.is_in_condition, True
+    def _check_operands(self, e: Expr, operands: Sequence[Expr]) -> None:
+        """Warn about the operands that MySQL refuses, and record the placeholders that it takes for numbers."""
+        context = self.context
+        if operands[0].type.literal_charset and (conflict := find_literal_conflict(operands, e.operation)):
+            context.warn_extension(conflict)
+        if e.operation in _NUMERIC_OPERATIONS and any(one.type.is_geometry for one in operands):
+            context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, _SYMBOLS.get(e.operation, e.operation)))
+        may_mix = (context.may_mix_strings or e.type.conflict) and len(operands) > 1
+        if may_mix and (error := find_refused_mix(e, context.settings.character_set_connection)):
+            context.warn_extension(error)
+        if context.plan_ctx.placeholders:
+            _note_numeric_placeholders(context.plan_ctx, e)
+
+    def bind_condition(self, node: exp.Expression, scope: Scope) -> Expr:
+        """Bind the condition of WHERE, ON or HAVING as a truth value."""
+        was_in_condition = self.context.is_in_condition
+        self.context.is_in_condition = True
         e = self.bind(node, scope)
         self.context.is_in_condition = was_in_condition
-        try:
-            return e, to_condition(get_row_form(e))
-        except NoRowFormError:
-            return e, tree.Unsupported(types.BOOL)
+        return make_condition(e)
 
-    def bind_builtin(self, name: str, args: Sequence[BoundExpr]) -> BoundExpr:
+    def bind_builtin(self, name: str, args: Sequence[Expr]) -> Expr:
         """Bind a call that the statement only implies."""
         return bind_call(self, FUNCTIONS[name], args)
 
-    def add_row_form(self, e: _Node, rule: Callable[[BindContext, _Node], tree.Expr] | None) -> _Node:
-        """Give `e` the row form that `rule` returns. Without a rule for its operands, DuckDB computes the node."""
-        if e.args and e.args[0].type.literal_charset and (conflict := find_literal_conflict(e.args, e.operation)):
-            self.context.warn_extension(conflict)
-        if self.context.node_count < _MAX_ROW_FORMS:
-            try:
-                value = self._leave_to_duckdb(e) if rule is None else rule(self.context, e)
-            except NoRowFormError:
-                value = self._leave_to_duckdb(e)
-            e.row_form = tree.DateString(e.type, (value,)) if e.is_date_string else relabel(value, e.type)
-        return e
 
-    def _leave_to_duckdb(self, e: BoundExpr) -> tree.Expr:
-        # EXPLAIN lists the subqueries of a node that only the whole query in DuckDB can compute.
-        queries = [tree.Scalar(e.type, query=e.query.row_form)] if isinstance(e, BoundSubquery) else []
-        call = compute_in_duckdb(self.context, e, is_final=self.state is not None)
-        return call or tree.Unsupported(e.type, (*e.values, *queries))
-
-
-def _note_numeric_placeholders(plan_ctx: PlanContext, node: BoundExpr) -> None:
+def _note_numeric_placeholders(plan_ctx: PlanContext, node: Expr) -> None:
     """Record the placeholders among a node's operands whose siblings are all numbers, as MySQL's PREPARE does."""
     if not isinstance(node, BoundCase | BoundArithmetic) and node.operation not in _UNIFYING:
         return
-    operands = node.results if isinstance(node, BoundCase) else node.args
+    operands = node.results if isinstance(node, BoundCase) else node.operands
     others = [e for e in operands if not e.is_placeholder and e.type.kind != "null"]
     # A literal may be the value of another placeholder, which has no type of its own either.
     has_type = isinstance(node, BoundArithmetic) or any(not e.is_literal for e in others)
@@ -147,7 +127,7 @@ binds(*SYNTAX_FUNCTIONS)(lambda binder, node, scope: bind_function(binder, SYNTA
 
 
 @binds(exp.Add, exp.Sub)
-def _bind_sum(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
+def _bind_sum(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
     for side, other in ((node.expression, node.this), (node.this, node.expression)):
         if isinstance(side, exp.Interval) and side.args.get("unit") is not None:
             # "INTERVAL 1 DAY + x": the parser takes x for an interval without a unit.
@@ -157,19 +137,19 @@ def _bind_sum(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
 
 
 @binds(exp.Tuple)
-def _refuse_row(*_: object) -> BoundExpr:
+def _refuse_row(*_: object) -> Expr:
     raise mysql_error(ER.OPERAND_COLUMNS, 1)
 
 
 @binds(exp.Interval)
-def _bind_interval_call(binder: Binder, node: exp.Interval, scope: Scope) -> BoundExpr:
+def _bind_interval_call(binder: Binder, node: exp.Interval, scope: Scope) -> Expr:
     if not isinstance(node.this, exp.Tuple):
         raise mysql_error(ER.PARSE_ERROR, "INTERVAL", 1)
     return bind_call(binder, FUNCTIONS["interval"], [binder.bind(item, scope) for item in node.this.expressions])
 
 
 @binds(exp.Anonymous)
-def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     name = call_name(node)
     if is_aggregate_name(name):
         return bind_aggregate(binder, node, scope)
@@ -193,7 +173,7 @@ def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bound
 
 
 @binds(exp.Dot)
-def _bind_qualified_call(binder: Binder, node: exp.Dot, scope: Scope) -> BoundExpr:
+def _bind_qualified_call(binder: Binder, node: exp.Dot, scope: Scope) -> Expr:
     """Bind ``database.function(...)``, which is always a stored function."""
     if not isinstance(node.expression, exp.Anonymous) or not isinstance(node.this, exp.Identifier):
         raise unsupported(node.sql(dialect="mysql")[:64])

@@ -7,10 +7,11 @@ from sqlglot import exp
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.trees import list_nodes
 
@@ -47,7 +48,7 @@ def find_named_column(node: exp.Expression, scope: Scope) -> RelationColumn | No
         return None  # The name is ambiguous. Binding reports that, unless it belongs to a subquery or a join.
 
 
-def find_grouped(context: BindContext, node: exp.Expression, scope: Scope) -> BoundExpr | None:
+def find_grouped(context: BindContext, node: exp.Expression, scope: Scope) -> Expr | None:
     """Return the value of `node` in a group, if it is an item of GROUP BY other than a bare column."""
     if scope.group is None or isinstance(node, exp.Column):
         return None
@@ -63,20 +64,22 @@ def find_grouped(context: BindContext, node: exp.Expression, scope: Scope) -> Bo
 
 
 def _list_params(node: exp.Expression) -> set[int | None]:
-    return {part.meta.get("param") for part in list_nodes(node)}
+    return {PARAM.get(part) for part in list_nodes(node)}
 
 
-def check_grouping(e: BoundExpr, owner: Scope, node: exp.Column | None = None) -> BoundExpr:
+def check_grouping(e: Expr, owner: Scope, node: exp.Column | None = None) -> Expr:
     """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return its value in a group. Raises 1054, 1055, 1140."""
     group, column = owner.group, e.origin
     if group is None or owner.aggregate_depth:
         owner.has_ungrouped_reads |= owner.accepts_aggregate
         return e
-    value = GroupedColumn("grouped_column", e.type, (e,), block=owner.block, name=e.name, row_form=e.row_form)
-    if column in group.bound.redundant:
+    value = GroupedColumn(e.type, (e,), operation="grouped_column", block=owner.block, name=e.name)
+    if column in group.redundant:
         value.origin = column
     elif (key := group.columns.get(column)) is not None:
-        value.type, value.origin, value.row_form = key.type, key.origin, key.row_form
+        value.type = key.type
+        value.origin = key.origin
+        value.args = (key,)
     elif column not in group.determined:
         if group.strict and column not in group.dependent_columns():
             raise _make_ungrouped_error(column, owner, group, node)
@@ -101,7 +104,7 @@ def _make_ungrouped_error(column: RelationColumn, owner: Scope, group: Grouping,
     )
 
 
-def list_key_values(scope: Scope) -> list[BoundExpr]:
+def list_key_values(scope: Scope) -> list[Expr]:
     """Return the value that a group has for each item of GROUP BY."""
-    keys = () if scope.group is None else scope.group.bound.keys
-    return [key if key.origin is None else check_grouping(key.args[0], scope) for key in keys]
+    keys = () if scope.group is None else scope.group.keys
+    return [key if key.origin is None else check_grouping(key.operands[0], scope) for key in keys]

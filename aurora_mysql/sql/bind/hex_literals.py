@@ -9,6 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.bind.functions.lifted_bytes import LIFTED_BYTES, LiftedBytes, find_counterpart, restore_literal
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.meta_keys import PARAM
 
 _BINARY_TYPES = frozenset(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"))
 
@@ -19,12 +20,12 @@ def restore_hex_literals(tree: exp.Expression, indexes: Mapping[int, str], plan_
     If the name of a compared column doesn't show its type, as in a view, the binder decides.
     """
     names = _list_binary_names(tree, plan_ctx)
-    for literal in [node for node in tree.find_all(exp.Literal) if node.meta.get("param") in indexes]:
+    for literal in [node for node in tree.find_all(exp.Literal) if PARAM.get(node) in indexes]:
         call = literal.parent
         assert call is not None and call.parent is not None
         other = find_counterpart(call)
         is_binary = isinstance(other, exp.Column | exp.Identifier) and other.name.lower() in names
-        call.meta[LIFTED_BYTES] = LiftedBytes(indexes[literal.meta["param"]], is_binary)
+        LIFTED_BYTES.set(call, LiftedBytes(indexes[PARAM.read(literal)], is_binary))
         is_compared = isinstance(other, exp.Column) and call.find_ancestor(exp.Where, exp.Join, exp.Select) is not None
         if not (is_binary or is_compared):
             call.replace(restore_literal(call, plan_ctx))

@@ -6,11 +6,12 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree.tree import NO_HINTS, IndexHints
+from aurora_mysql.sql.bound_tree.sources import NO_HINTS, IndexHints
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 
 #: A key in a table node's meta. It has the verb, the purpose and the lower-case index names of each optimizer hint.
-INDEX_RULES = "index_rules"
+INDEX_RULES = MetaKey[list[tuple[str, str, set[str]]]]("index_rules")
 
 
 def find_table(node: object, plan_ctx: PlanContext) -> Table | None:
@@ -36,7 +37,7 @@ def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | Non
 
 def bind_index_hints(table: Table, node: exp.Table) -> IndexHints:
     """Combine the hints of a table. Optimizer hints replace those after its name, which may abbreviate an index."""
-    rules, written = list(node.meta.get(INDEX_RULES, ())), node.args.get("hints") or ()
+    rules, written = list(INDEX_RULES.get(node, ())), node.args.get("hints") or ()
     if not rules and not written:
         return NO_HINTS
     names = {index.name.lower() for index in table.indexes}

@@ -8,8 +8,8 @@ from dataclasses import replace
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bind.scope import Grouping
 from aurora_mysql.sql.bind.trimmed_items import ItemTrimmer
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.bound_tree.relations import ColumnOrigin
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.result import ResultColumn
@@ -36,7 +36,7 @@ _KEY_FLAGS = PRI_KEY | UNIQUE_KEY | MULTIPLE_KEY | PART_KEY | AUTO_INCREMENT
 _MAX_UNION_ITEMS = 64
 
 
-def set_origin(out: OutputColumn, e: BoundExpr, group: Grouping | None, *, is_materialized: bool) -> None:
+def set_origin(out: OutputColumn, e: Expr, group: Grouping | None, *, is_materialized: bool) -> None:
     """Record how the select item `e` is computed. With `is_materialized`, MySQL reads it from a temporary table."""
     value, nullable = ItemTrimmer(has_null_rows=group is not None and (group.implicit or group.rollup)).trim(e)
     out.nullable = nullable or (group is not None and group.rollup and value.operation != "count")

@@ -14,6 +14,7 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope, record_column_read
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.functions.aggregates import is_aggregate
+from aurora_mysql.sql.parse.meta_keys import PARAM
 
 
 def find_owner(context: BindContext, node: exp.Expression, scope: Scope) -> Scope:
@@ -63,7 +64,7 @@ def _find_row_id(node: exp.Column, scope: Scope) -> RelationColumn | None:
 
 def is_bound_value(context: BindContext, node: exp.Expression) -> bool:
     """Return True if `node` has replaced a ``?``, which is a constant in ORDER BY and GROUP BY, not a position."""
-    return isinstance(node, exp.Literal) and node.meta.get("param") in context.plan_ctx.placeholders
+    return isinstance(node, exp.Literal) and PARAM.get(node) in context.plan_ctx.placeholders
 
 
 def position_of(context: BindContext, node: exp.Expression, count: int, clause: str) -> int | None:

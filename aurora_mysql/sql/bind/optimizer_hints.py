@@ -16,9 +16,10 @@ from aurora_mysql.sql.bind.index_hints import INDEX_RULES, find_table
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.hints import COMMENT, FIXED_ORDER, INDEX_PURPOSES, PlanHint, parse_plan_hints
 from aurora_mysql.sql.parse.joins import list_tables
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 
 #: A key in the meta of a block's first table, for `Join.hinted_order`.
-JOIN_ORDER = "join_order"
+JOIN_ORDER = MetaKey[tuple[tuple[str, str], ...]]("join_order")
 
 
 @dataclass
@@ -39,7 +40,7 @@ def resolve_hints(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     resolver = _Resolver(plan_ctx, {block.name: block for block in blocks})
     # A hint may use the name of a block within its own.
     for node, block in sorted(zip(nodes, blocks, strict=True), key=lambda pair: -pair[0].depth):
-        for hint in parse_plan_hints(node.meta.get(COMMENT, "")):
+        for hint in parse_plan_hints(COMMENT.get(node, "")):
             resolver.add(hint, block)
     plan_ctx.hint_warnings = tuple(resolver.warnings)
 
@@ -97,7 +98,7 @@ class _Resolver:
             self._warn_unresolved(hint, _quote(alias, block.name))
         else:
             verb = "IGNORE" if hint.name.startswith("NO_") else "FORCE"
-            node.meta.setdefault(INDEX_RULES, []).append((verb, purpose, given & known or known))
+            INDEX_RULES.set(node, [*INDEX_RULES.get(node, ()), (verb, purpose, given & known or known)])
         for name in (name for name in names if name.lower() not in known):
             self._warn_unresolved(hint, f"{_quote(alias, block.name)} `{name}`")
 
@@ -116,13 +117,13 @@ class _Resolver:
             aliases += [alias.lower()] if owner is block else []
         if block.source is None:
             return
-        meta, others = block.source.meta, [alias for alias in block.tables if alias not in aliases]
+        others = [alias for alias in block.tables if alias not in aliases]
         ends = {"JOIN_PREFIX": product(aliases[-1:], others), "JOIN_SUFFIX": product(others, aliases[:1])}
-        pairs = {*meta.get(JOIN_ORDER, ()), *pairwise(aliases), *ends.get(hint.name, ())}
+        pairs = {*JOIN_ORDER.get(block.source, ()), *pairwise(aliases), *ends.get(hint.name, ())}
         if is_fixed:
-            meta[FIXED_ORDER] = True
+            FIXED_ORDER.set(block.source, True)
         elif not _has_cycle(pairs):  # MySQL ignores such a hint without a warning
-            meta[JOIN_ORDER] = tuple(pairs)
+            JOIN_ORDER.set(block.source, tuple(pairs))
 
     def _warn_conflict(self, hint: PlanHint, argument: str) -> None:
         self.warnings.append(

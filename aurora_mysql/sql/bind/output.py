@@ -4,34 +4,48 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Protocol
 
 from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.metadata import set_union_origin
-from aurora_mysql.sql.bind.row_forms.conversions import to_displayed
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, DerivedTable, OutputColumn
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource
-from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.bound_tree.conversions import make_displayed
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, relabel
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn, Source
+from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.result_types import (
     NOT_NULL,
 )
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_number_type, unify_types
 
 #: Keys in a query node's meta: its column names are never visible; its value is only compared.
-NAMELESS, COMPARED = "nameless", "compared"
+NAMELESS = MetaKey[bool]("nameless")
+COMPARED = MetaKey[bool]("compared")
 #: A key in the meta of a query or of a select item: its quotients keep the digits that a client would not see.
-EXACT = "exact"
+EXACT = MetaKey[bool]("exact")
+#: A key in the meta of a derived table's query: MySQL would merge it into the outer query.
+MERGED = MetaKey[bool]("merged")
+#: A key in the meta of a SELECT that stands for rows from Python.
+FILLED = MetaKey["FilledRows"]("filled")
 #: A key in the meta of a query whose rows are the statement's result.
-RETURNED = "returned"
+RETURNED = MetaKey[bool]("returned")
 #: A key in the meta of a query with SQL_CALC_FOUND_ROWS: its LIMIT and OFFSET clauses, which DuckDB must not apply.
-COUNTED_LIMITS = "counted_limits"
+COUNTED_LIMITS = MetaKey[dict[str, exp.Expression | None]]("counted_limits")
 #: The clauses, by sqlglot's names, that prevent MySQL from merging a derived table.
 _MERGE_BLOCKERS = ("distinct", "group", "having", "limit", "offset", "windows")
+
+
+class FilledRows(Protocol):
+    """This is what the binder needs of a `FilledTable`, whose package is above this one."""
+
+    outputs: list[OutputColumn]
+    single: bool
+    is_loadable: bool
 
 
 def mark_merged(node: exp.Expression) -> None:
@@ -40,10 +54,10 @@ def mark_merged(node: exp.Expression) -> None:
         node = node.this
     if isinstance(node, exp.Select) and not any(node.args.get(part) for part in _MERGE_BLOCKERS):
         is_blocked = any(contains_aggregate(item) or contains_window(item) for item in node.expressions)
-        node.meta["merged"] = not is_blocked
+        MERGED.set(node, not is_blocked)
 
 
-def describe_item(name: str, e: BoundExpr, *, merged: bool = False) -> OutputColumn:
+def describe_item(name: str, e: Expr, *, merged: bool = False) -> OutputColumn:
     """Return the output column of a select item. Booleans become 0 and 1. See `mark_merged` for `merged`."""
     t = derive_number_type(e) if e.type.kind == "bool" else e.type if merged else derive_displayed_type(e.type)
     out, origin = OutputColumn(name, t), e.origin if t is e.type else None
@@ -58,10 +72,16 @@ def describe_item(name: str, e: BoundExpr, *, merged: bool = False) -> OutputCol
     return out
 
 
-def bind_item(e: BoundExpr, out: OutputColumn) -> tree.Expr:
-    """Return the row form of a select item for which `describe_item` has returned `out`."""
-    value = get_row_form(e)
-    return relabel(to_displayed(value) if out.type.display_scale is None else value, out.type)
+def bind_item(e: Expr, out: OutputColumn) -> Expr:
+    """Convert a select item for which `describe_item` has returned `out`."""
+    if out.type is e.type and not e.type.hides_digits:
+        return e
+    return relabel(make_displayed(e) if out.type.display_scale is None else e, out.type)
+
+
+def read_columns(source: Source, columns: Sequence[OutputColumn]) -> list[Expr]:
+    """Return the values of a source that no name can refer to."""
+    return [ColumnRef(column.type, source=source, position=at) for at, column in enumerate(columns)]
 
 
 def unify_columns(plan_ctx: PlanContext, name: str, sides: list[OutputColumn]) -> OutputColumn:
@@ -92,14 +112,14 @@ def check_column_names(names: Sequence[str], width: int) -> None:
         seen.add(name.lower())
 
 
-def list_column_names(alias: exp.Expression, query: BoundQuery) -> list[str]:
+def list_column_names(alias: exp.Expression, query: Query) -> list[str]:
     """Return the checked names of the columns of a derived table or CTE."""
     names = [column.name for column in alias.args.get("columns") or query.visible_columns]
     check_column_names(names, len(query.visible_columns))
     return names
 
 
-def make_relation(query: BoundQuery, alias: str, names: Sequence[str], source: tree.Source) -> Relation:
+def make_relation(query: Query, alias: str, names: Sequence[str], source: Source) -> Relation:
     """Return the relation of a CTE, whose columns have the `names`."""
     columns = [
         RelationColumn(name, c.type, computed_by=c.origin and replace(c.origin, nullable=c.nullable))
@@ -115,9 +135,10 @@ def make_relation(query: BoundQuery, alias: str, names: Sequence[str], source: t
     return relation
 
 
-def make_derived_table(query: BoundQuery, alias: str, names: Sequence[str], *, is_view: bool = False) -> DerivedTable:
+def make_derived_table(query: Query, alias: str, names: Sequence[str], *, is_view: bool = False) -> DerivedSource:
     """Return a view or derived table. Unlike those of a CTE, its columns keep the metadata of the select items."""
-    relation = make_relation(query, alias, names, DerivedSource(alias, query.row_form, query.width, is_view=is_view))
+    source = DerivedSource(alias, query, query.width, is_view=is_view)
+    relation = make_relation(query, alias, names, source)
     for column, output in zip(relation.columns, query.columns, strict=True):
         if (origin := output.origin) is not None:
             is_materialized = origin.is_materialized or query.materialized
@@ -125,4 +146,4 @@ def make_derived_table(query: BoundQuery, alias: str, names: Sequence[str], *, i
                 origin, nullable=output.nullable, is_complete=True, is_materialized=is_materialized
             )
             column.merged_from = None if is_materialized else origin.source
-    return DerivedTable(relation, query)
+    return source

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Protocol, TypeVar
+from collections.abc import Sequence
+from typing import Protocol
 
 from sqlglot import exp
 
@@ -12,13 +12,9 @@ from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.queries import BoundQuery
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.plan.joins import AccessPlanner
-
-_Node = TypeVar("_Node", bound=BoundExpr)
 
 
 class Binder(Protocol):
@@ -28,13 +24,11 @@ class Binder(Protocol):
     queries: QueryBinder
     state: StatefulStatement | None
 
-    def bind(self, node: exp.Expression, scope: Scope) -> BoundExpr: ...
+    def bind(self, node: exp.Expression, scope: Scope) -> Expr: ...
 
-    def bind_condition(self, node: exp.Expression, scope: Scope) -> tuple[BoundExpr, Expr]: ...
+    def bind_condition(self, node: exp.Expression, scope: Scope) -> Expr: ...
 
-    def bind_builtin(self, name: str, args: Sequence[BoundExpr]) -> BoundExpr: ...
-
-    def add_row_form(self, e: _Node, rule: Callable[[BindContext, _Node], Expr] | None) -> _Node: ...
+    def bind_builtin(self, name: str, args: Sequence[Expr]) -> Expr: ...
 
 
 class QueryBinder(Protocol):
@@ -53,13 +47,13 @@ class QueryBinder(Protocol):
     @property
     def binder(self) -> Binder: ...
 
-    def query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery: ...
+    def query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
 
-    def derived_query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery: ...
+    def derived_query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
 
-    def ordered_query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery: ...
+    def ordered_query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
 
-    def try_bind_again(self, node: exp.Expression, parent: Scope) -> tree.Query | None: ...
+    def try_bind_again(self, node: exp.Expression, parent: Scope) -> Query | None: ...
 
     def exports_order(self, node: exp.Expression) -> bool: ...
 

@@ -7,10 +7,10 @@ from typing import Any, TypeVar
 
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 
 #: Each rule takes the class of syntax nodes for which it is registered.
-SyntaxRule = Callable[[Binder, Any, Scope], BoundExpr]
+SyntaxRule = Callable[[Binder, Any, Scope], Expr]
 _Rule = TypeVar("_Rule", bound=SyntaxRule)
 RULES: dict[type, SyntaxRule] = {}
 

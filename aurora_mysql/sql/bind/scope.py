@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupKey
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, CteKey
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Join
-from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.bound_tree.tree import Aggregate, Block, OrderTerm, Query, Source, WindowCall
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.groups import Block, BoundAggregate, BoundWindow, GroupKey, OrderTerm
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import CteKey, Relation, RelationColumn, Source
+from aurora_mysql.sql.bound_tree.sources import Join
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.plan import PlanContext
@@ -56,12 +55,12 @@ class Cte:
     """A CTE under the `names` of its columns."""
 
     key: CteKey
-    query: BoundQuery
+    query: Query
     names: Sequence[str]
-    #: While a recursive CTE is being defined, its current row.
-    row: CurrentRow | None = None
+    #: While a recursive CTE is being defined, its name.
+    recursive_name: str = ""
     readers: list[str] = field(default_factory=list)
-    #: Returns another row form, which a further reader can merge, or None if the readers must share one.
+    #: Returns another query, which a further reader can merge, or None if the readers must share one.
     bind_again: Callable[[], Query | None] | None = None
 
 
@@ -69,15 +68,17 @@ class Cte:
 class Grouping:
     """The GROUP BY state of one SELECT."""
 
-    bound: BoundGrouping = field(default_factory=BoundGrouping)
+    rollup: bool = False
     #: The items of GROUP BY (see `normalize_names`), each with its value in a group.
     nodes: list[tuple[exp.Expression | RelationColumn, GroupKey]] = field(default_factory=list)
-    #: The row forms of the items.
-    terms: tuple[OrderTerm, ...] = ()
+    #: Those values alone.
+    keys: list[GroupKey] = field(default_factory=list)
     #: The items that are columns.
     columns: dict[RelationColumn, GroupKey] = field(default_factory=dict)
     #: With ROLLUP, the keys that repeat an earlier one for another select item, by the position of that item.
     repeated: dict[int, GroupKey] = field(default_factory=dict)
+    #: See `Groups.redundant`.
+    redundant: Container[RelationColumn] = ()
     #: The columns that are functionally dependent on the grouped ones.
     determined: set[RelationColumn] = field(default_factory=set)
     #: Returns further determined columns, by more expensive rules (see `functional_dependencies`).
@@ -88,10 +89,6 @@ class Grouping:
     order_number: int = 0
     #: ONLY_FULL_GROUP_BY applies.
     strict: bool = True
-
-    @property
-    def rollup(self) -> bool:
-        return self.bound.rollup
 
     def has(self, column: RelationColumn) -> bool:
         """Return True if GROUP BY lists this column."""
@@ -114,7 +111,7 @@ class Scope:
     #: The clause being bound, as MySQL names it in error messages.
     clause: str = "field list"
     #: The bound select items, by alias.
-    aliases: dict[str, BoundExpr] = field(default_factory=dict)
+    aliases: dict[str, Expr] = field(default_factory=dict)
     #: The select items with stars expanded.
     entries: Sequence[Entry] = ()
     #: The select items so far, by name.
@@ -133,15 +130,15 @@ class Scope:
     #: Columns of enclosing queries are not visible from here.
     barrier: bool = False
     #: The first MATCH in WHERE, by which the rows are sorted unless the query says otherwise.
-    relevance: BoundExpr | None = None
+    relevance: Expr | None = None
     joins: list[JoinCondition] = field(default_factory=list)
     #: If set, collects the columns that `find` returns.
     found: set[RelationColumn] | None = None
-    #: The parts of the SELECT's row form that its clauses have produced so far.
+    #: The parts of the bound SELECT that its clauses have produced so far.
     block: Block = field(default_factory=Block)
     sources: Join | Source | None = None
-    aggregates: list[Aggregate] = field(default_factory=list)
-    window_calls: list[WindowCall] = field(default_factory=list)
+    aggregates: list[BoundAggregate] = field(default_factory=list)
+    window_calls: list[BoundWindow] = field(default_factory=list)
     window_terms: tuple[OrderTerm, ...] = ()
 
     @property

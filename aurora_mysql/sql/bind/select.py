@@ -10,33 +10,31 @@ from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses import stateful_select
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.clauses.grouping import bind_grouping, only_full_group_by
-from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit
-from aurora_mysql.sql.bind.clauses.row_order import bind_select_order, complete_order, sort_totals
+from aurora_mysql.sql.bind.clauses.order import bind_limits
+from aurora_mysql.sql.bind.clauses.row_order import ORDERED_AGGREGATES, bind_select_order, complete_order, sort_totals
 from aurora_mysql.sql.bind.clauses.select_list import bind_items, list_entries
 from aurora_mysql.sql.bind.clauses.shown_items import select_shown_texts
 from aurora_mysql.sql.bind.columns import bind_stored_column
 from aurora_mysql.sql.bind.named_windows import define_windows
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS, bind_instants
 from aurora_mysql.sql.bind.operations.long_lists import has_list
-from aurora_mysql.sql.bind.output import COMPARED, COUNTED_LIMITS, NAMELESS, bind_item, describe_item
+from aurora_mysql.sql.bind.output import COMPARED, COUNTED_LIMITS, MERGED, NAMELESS, bind_item, describe_item
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
-from aurora_mysql.sql.bind.row_forms.conversions import make_group_term
-from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.scope import Grouping, Scope
 from aurora_mysql.sql.bind.system_table_filters import push_down_names
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundQuery, BoundSelect, BoundTable, list_tables
-from aurora_mysql.sql.bound_tree.query_tree import Groups, RepeatedQuery, Select
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.groups import Groups, make_group_term
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, RepeatedQuery
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.parse.trees import list_nodes
 
 _UNSUPPORTED_CLAUSES = "laterals", "cluster", "distribute", "sort", "connect", "prewhere", "qualify", "sample", "match"
-_ORDERED_AGGREGATES = ("group_concat", "json_arrayagg", "json_objectagg")
 
 
-def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) -> BoundQuery:
+def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) -> Query:
     """Bind a SELECT. The order of the steps decides which error a query with several gets."""
     if clause := next(filter(node.args.get, _UNSUPPORTED_CLAUSES), None):
         raise unsupported(clause.upper())
@@ -44,72 +42,65 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
         raise mysql_error(ER.PARSE_ERROR, "FROM", 1)
     binder, context, scope = queries.binder, queries.context, Scope(parent=parent, database=queries.database)
     state, is_distinct = binder.state if node is queries.top else None, node.args.get("distinct") is not None
-    sources = _bind_from(queries, node, scope)
+    _bind_from(queries, node, scope)
     if state is not None:
         state.scope = scope
     define_windows(context, node, scope)
-    where, row_where = _bind_where(binder, node, scope, sources)
+    where = _bind_where(binder, node, scope)
     scope.entries = list_entries(queries, node, scope)
     determined_outputs = bind_grouping(binder, node, scope)
     scope.aggregates_allowed = True
     while True:
         items, columns = bind_items(queries, node, scope)
-        having, row_having = _bind_having(binder, node, scope, is_split=state is not None)
-        order, row_order = bind_select_order(binder, node, scope, items, columns)
+        having = _bind_having(binder, node, scope, is_split=state is not None)
+        order, sort_key_count = bind_select_order(binder, node, scope, items, columns)
         if not _restart_as_aggregate(binder, scope):
             break
     instants = bind_instants(binder, items, scope) if context.copies_instants else {}
     for at, instant in instants.items():
-        if at in node.meta.get(TIMESTAMP_TARGETS, ()):
+        if at in TIMESTAMP_TARGETS.get(node, ()):
             items[at] = instant
             columns[at] = describe_item(columns[at].name, instant)
-    group, limits = scope.group, node.meta.get(COUNTED_LIMITS, node.args)
-    row_items = tuple(map(bind_item, items, columns))
-    totals = sort_totals(group.bound) if group is not None and group.rollup and scope.window_calls else ()
-    reads = Select(
+    values = tuple(map(bind_item, items, columns))
+    limit, offset = bind_limits(context, node)
+    select = BoundSelect(
+        columns=columns,
         block=scope.block,
         sources=scope.sources,
-        where=row_where,
-        groups=None if group is None else Groups(group.terms, tuple(scope.aggregates), group.rollup, totals),
-        having=row_having,
+        where=where,
+        groups=None if scope.group is None else _make_groups(scope, scope.group),
+        having=having,
         windows=tuple(scope.window_calls),
-        items=row_items,
-        distinct=tuple(map(make_group_term, row_items)) if is_distinct else (),
-        order=row_order,
-        offset=bind_count(limits.get("offset")),
-        limit=bind_count(limits.get("limit")),
-        counts_all_rows=COUNTED_LIMITS in node.meta,
-    )
-    select = BoundSelect(
-        columns,
-        reads,
-        reads=reads,
-        items=items,
+        items=values,
         # The text of a program's variable has another format, which UNION would take for another value.
         instants={at: e for at, e in instants.items() if items[at].operation != "program_variable"},
-        sources=sources,
-        where=where,
-        group=None if group is None else group.bound,
-        having=having,
-        is_distinct=is_distinct,
+        distinct=tuple(map(make_group_term, values)) if is_distinct else (),
         order=order,
+        sort_key_count=sort_key_count,
         has_implied_order=not (is_distinct or node.args.get("order")),
-        limit=bind_limit(context, node.args.get("limit")),
-        offset=bind_limit(context, node.args.get("offset")),
+        limit=limit,
+        offset=offset,
+        counts_all_rows=COUNTED_LIMITS.is_on(node),
         keeps_order=queries.keeps_order(node),
         is_derived=node is queries.derived,
-        materialized=not node.meta.get("merged"),
+        materialized=not MERGED.get(node),
     )
-    complete_order(queries, node, scope, select)
+    select = complete_order(queries, node, scope, select)
     if state is not None:
-        return stateful_select.divide(queries, state, scope, select, row_order)
+        return stateful_select.divide(queries, state, scope, select, order)
     _record_use(queries, node, parent, select)
+    select = select_shown_texts(select, items, node, queries.planner)
     if not select.is_top:
         context.plan_ctx.track_temporary(select).determined_outputs = determined_outputs
-    select_shown_texts(select, node, queries.planner)
-    if REPETITION in node.meta:
-        select.row_form = RepeatedQuery(select.row_form, node.meta[REPETITION])
+    if REPETITION.is_on(node):
+        return RepeatedQuery(columns=columns, branch=select, repetition=REPETITION.read(node))
     return select
+
+
+def _make_groups(scope: Scope, group: Grouping) -> Groups:
+    terms = [make_group_term(key.args[0]) for key in group.keys]
+    totals = sort_totals(group) if group.rollup and scope.window_calls else ()
+    return Groups(terms, tuple(scope.aggregates), group.keys, group.rollup, totals, group.redundant)
 
 
 def _restart_as_aggregate(binder: Binder, scope: Scope) -> bool:
@@ -125,50 +116,45 @@ def _restart_as_aggregate(binder: Binder, scope: Scope) -> bool:
     return True
 
 
-def _bind_from(queries: QueryBinder, node: exp.Select, scope: Scope) -> BoundJoin | BoundTable | None:
+def _bind_from(queries: QueryBinder, node: exp.Select, scope: Scope) -> None:
     source = node.args.get("from_")
     joins = node.args.get("joins") or []
     aggregates = node.args.get("group") is not None or any(map(contains_aggregate, node.expressions))
     ignores_order = aggregates and not any(map(_has_ordered_aggregate, node.expressions))
     queries.consumers += ignores_order
-    sources = FromClause(queries, scope).bind(None if source is None else source.this, joins)
+    FromClause(queries, scope).bind(None if source is None else source.this, joins)
     queries.consumers -= ignores_order
-    return sources
 
 
 def _has_ordered_aggregate(item: exp.Expression) -> bool:
-    return any(call_name(part) in _ORDERED_AGGREGATES for part in list_nodes(item))
+    return any(call_name(part) in ORDERED_AGGREGATES for part in list_nodes(item))
 
 
-def _bind_where(
-    binder: Binder, node: exp.Select, scope: Scope, sources: BoundJoin | BoundTable | None
-) -> tuple[Sequence[BoundExpr], tuple[tree.Expr, ...]]:
+def _bind_where(binder: Binder, node: exp.Select, scope: Scope) -> tuple[Expr, ...]:
     if (where := node.args.get("where")) is None:
-        return (), ()
+        return ()
     scope.clause = "where clause"
-    condition, row_form = binder.bind_condition(where.this, scope)
+    condition = binder.bind_condition(where.this, scope)
     if binder.context.relations:
-        push_down_names(where.this, scope, list_tables(sources))
-    return (condition,), (row_form,)
+        push_down_names(where.this, scope)
+    return (condition,)
 
 
-def _bind_having(
-    binder: Binder, node: exp.Select, scope: Scope, *, is_split: bool
-) -> tuple[Sequence[BoundExpr], tuple[tree.Expr, ...]]:
+def _bind_having(binder: Binder, node: exp.Select, scope: Scope, *, is_split: bool) -> Sequence[Expr]:
     if (having := node.args.get("having")) is None:
-        return (), ()
+        return ()
     scope.clause, scope.alias_first = "having clause", True
     tests = [binder.bind_condition(part, scope) for part in (conjuncts(having.this) if is_split else [having.this])]
     scope.alias_first = False
-    return [e for e, _ in tests], tuple(row_form for _, row_form in tests)
+    return tests
 
 
 def _record_use(queries: QueryBinder, node: exp.Select, parent: Scope | None, select: BoundSelect) -> None:
     """Record how the rest of the statement uses the query."""
     select.is_top, select.is_independent = node is queries.top, parent is None
-    select.is_consumed, select.is_compared = queries.consumers > 0, bool(node.meta.get(COMPARED))
+    select.is_consumed, select.is_compared = queries.consumers > 0, bool(COMPARED.get(node))
     select.is_single_row = not (select.sources or any(has_list(queries.context, item) for item in node.expressions))
-    if parent is not None and NAMELESS in node.meta and _calls_random(node):
+    if parent is not None and NAMELESS.is_on(node) and _calls_random(node):
         select.outer_row = _list_row_identity(parent)
 
 
@@ -177,8 +163,8 @@ def _calls_random(node: exp.Select) -> bool:
     return any(call_name(call) in ("rand", "uuid", "uuid_short") for call in calls)
 
 
-def _list_row_identity(scope: Scope) -> Sequence[BoundExpr]:
+def _list_row_identity(scope: Scope) -> Sequence[Expr]:
     """Return the values that identify the row, or the group, that is being bound."""
     if scope.group is not None and not scope.aggregate_depth:
-        return scope.group.bound.keys
+        return scope.group.keys
     return [bind_stored_column(c) for relation in scope.relations for c in relation.columns if c.identifies_row]

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr, Relabel
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 
 
-def try_bind_alias(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr | None:
+def try_bind_alias(binder: Binder, node: exp.Column, scope: Scope) -> Expr | None:
     """Return the select item that `node` names, or None. Raises 1056, 1247 or 3594 if it can't be used here."""
     outer, name, is_forward = scope, node.name, False
     if scope.clause == "group statement" and (item := _find_entry(scope, name)) is not None:
@@ -47,7 +45,7 @@ def _find_entry(scope: Scope, name: str) -> exp.Expression | None:
     return next((item for item, alias, _ in scope.entries if item is not None and alias.lower() == name.lower()), None)
 
 
-def _bind_for_grouping(binder: Binder, item: exp.Expression, scope: Scope) -> BoundExpr:
+def _bind_for_grouping(binder: Binder, item: exp.Expression, scope: Scope) -> Expr:
     """Bind a select item ahead of the select list. It sees only the earlier items, so no alias can refer to itself."""
     entries = scope.entries
     scope.entries = entries[: next(at for at, entry in enumerate(entries) if entry[0] is item)]
@@ -58,9 +56,11 @@ def _bind_for_grouping(binder: Binder, item: exp.Expression, scope: Scope) -> Bo
         scope.entries = entries
 
 
-def _bind_outer_item(binder: Binder, node: exp.Column, item: exp.Expression, outer: Scope) -> BoundExpr:
+def _bind_outer_item(binder: Binder, node: exp.Column, item: exp.Expression, outer: Scope) -> Expr:
     if binder.state is None or outer is not binder.state.scope:
         binder.context.check_repetitions()
         return binder.bind(item, outer)
     binder.state.outer_reads.add(id(node))
-    return replace(binder.state.bound[id(item)], branch_scale=None)
+    e = binder.state.bound[id(item)]
+    # The subquery receives only the number, and not the text of its branch.
+    return e if e.branch_scale is None else Relabel(e.type, (e,), **e.copy_facts())

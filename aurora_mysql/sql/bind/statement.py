@@ -14,13 +14,13 @@ from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.expressions import ExpressionBinder
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS
-from aurora_mysql.sql.bind.output import mark_merged
+from aurora_mysql.sql.bind.output import FILLED, FilledRows, mark_merged, read_columns
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.select import bind_select
 from aurora_mysql.sql.bind.system_table_filters import make_loader, use_system_table
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, FilledQuery
-from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, Select, SuppliedSource
+from aurora_mysql.sql.bound_tree.queries import FilledQuery, RegisteredQuery
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.sources import SuppliedSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.dependencies import VOLATILE
@@ -65,16 +65,12 @@ class StatementBinder:
         """Return True for the query of a derived table whose order may show in the query that reads it."""
         return node is self.derived and not self.consumers
 
-    def query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery:
+    def query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Bind a query. `parent` is the scope of the enclosing query, if any."""
         node = unwrap(node)
-        if (filled := node.meta.get("filled")) is not None:
-            use = use_system_table(self.context, filled)
-            source = SuppliedSource("", make_loader(use, self.context.plan_ctx.services), len(filled.outputs))
-            items = (tree.ColumnRef(one.type, source=source, position=at) for at, one in enumerate(filled.outputs))
-            rows = Select(sources=source, items=tuple(items)) if filled.has_row_form else UNSUPPORTED_QUERY
-            return FilledQuery(filled.outputs, rows, use)
-        timestamp_targets = node.meta.get(TIMESTAMP_TARGETS, ())
+        if (filled := FILLED.get(node)) is not None:
+            return self._read_filled(filled)
+        timestamp_targets = TIMESTAMP_TARGETS.get(node, ())
         self.context.copies_instants |= bool(timestamp_targets)
         with_, consumers = node.args.get("with_"), self.consumers
         if node.args.get("limit") is not None:
@@ -90,7 +86,14 @@ class StatementBinder:
         self.output_count += len(query.columns)
         return query
 
-    def _bind_body(self, node: exp.Expression, parent: Scope | None) -> BoundQuery:
+    def _read_filled(self, filled: FilledRows) -> Query:
+        use = use_system_table(self.context, filled)
+        if not filled.is_loadable:
+            return RegisteredQuery(columns=filled.outputs, use=use)
+        source = SuppliedSource("", make_loader(use, self.context.plan_ctx.services), len(filled.outputs))
+        return FilledQuery(columns=filled.outputs, sources=source, items=read_columns(source, filled.outputs), use=use)
+
+    def _bind_body(self, node: exp.Expression, parent: Scope | None) -> Query:
         if isinstance(node, exp.Select):
             return bind_select(self, node, parent)
         if isinstance(node, exp.SetOperation):
@@ -108,7 +111,7 @@ class StatementBinder:
         may_be_sorted = isinstance(node, exp.Subquery) and isinstance(inner, exp.Query | exp.Values)
         return apply_order_and_limit(self, query, node, parent) if may_be_sorted else query
 
-    def derived_query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery:
+    def derived_query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Bind the query of a view, derived table or CTE."""
         mark_merged(node)
         query = self.ordered_query(node, parent)
@@ -116,7 +119,7 @@ class StatementBinder:
             add_instant_columns(self.context, query)
         return query
 
-    def ordered_query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery:
+    def ordered_query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Bind a query whose reader may need its order."""
         outer, self.derived = self.derived, unwrap(node)
         try:
@@ -124,13 +127,14 @@ class StatementBinder:
         finally:
             self.derived = outer
 
-    def try_bind_again(self, node: exp.Expression, parent: Scope) -> tree.Query | None:
-        """Return a second row form of a CTE, unless it has effects or the statement has used up its copies."""
+    def try_bind_again(self, node: exp.Expression, parent: Scope) -> Query | None:
+        """Return a second query for a CTE, unless it has effects or the statement has used up its copies."""
         context, warnings = self.context, self.context.plan_ctx.ctx.warnings
         has_effects = context.calls or context.stored_calls or context.sleeps or context.has_assignment
         if has_effects or context.relations or context.found_names is not None or not self._cte_copies_left:
             return None
         self._cte_copies_left -= 1
-        warning_count, row_form = len(warnings), self.derived_query(node, parent).row_form
+        warning_count = len(warnings)
+        query = self.derived_query(node, parent)
         del warnings[warning_count:]
-        return None if VOLATILE in self.planner.dependencies.find(row_form) else row_form
+        return None if VOLATILE in self.planner.dependencies.find(query) else query

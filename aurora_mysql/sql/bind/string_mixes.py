@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import GroupConcat
 from aurora_mysql.sql.bound_tree.operators import BoundCase
 from aurora_mysql.sql.parse.tokens.keywords import word_set
@@ -30,7 +30,7 @@ _CHOOSING = word_set("coalesce ifnull if elt")
 _SHOWN_BYTES = 6
 
 
-def find_refused_mix(e: BoundExpr, connection_charset: str) -> MySQLError | None:
+def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     """Return MySQL's error for the string operands of `e`, if their types and hexadecimal literals imply one."""
     if e.operation in _CONVERTED:
         position, converted = _CONVERTED[e.operation]
@@ -65,22 +65,24 @@ def find_malformed_literal(data: bytes, charset: str) -> MySQLError | None:
     return None
 
 
-def _list_combined(e: BoundExpr) -> Sequence[BoundExpr]:
+def _list_combined(e: Expr) -> Sequence[Expr]:
     if isinstance(e, BoundCase):
         return e.results
-    return e.args[: e.width] if isinstance(e, GroupConcat) else e.args[_COMBINED.get(e.operation, slice(0))]
+    if isinstance(e, GroupConcat):
+        return list(map(get_written, e.args[: e.width]))
+    return e.operands[_COMBINED.get(e.operation, slice(0))]
 
 
-def _find_conflict(operands: Sequence[BoundExpr], level: str, operation: str) -> MySQLError | None:
+def _find_conflict(operands: Sequence[Expr], level: str, operation: str) -> MySQLError | None:
     first, second = operands[0].type.collation, operands[1].type.collation
     return (
         None if first == second else mysql_error(ER.CANT_AGGREGATE_2COLLATIONS, first, level, second, level, operation)
     )
 
 
-def _find_unconvertible(operands: Sequence[BoundExpr], target: str) -> MySQLError | None:
+def _find_unconvertible(operands: Sequence[Expr], target: str) -> MySQLError | None:
     for e in operands:
-        data, source = (e.args[0] if e.operation == "introducer" else e).constant, e.type.charset or "binary"
+        data, source = (e.operands[0] if e.operation == "introducer" else e).constant, e.type.charset or "binary"
         if isinstance(data, bytes) and not _can_convert(data, source, target):
             shown = "".join(chr(byte) if 32 <= byte < 127 else f"\\x{byte:02X}" for byte in data[:_SHOWN_BYTES])
             return mysql_error(ER.CANNOT_CONVERT_STRING, shown + "..." * (len(data) > _SHOWN_BYTES), source, target)

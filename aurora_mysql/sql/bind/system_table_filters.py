@@ -11,12 +11,13 @@ from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.effects import NameSource, SystemTableUse
-from aurora_mysql.sql.bound_tree.queries import BoundTable, SystemTableRead
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.sources import SuppliedSource, SystemSource, list_sources
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import find_variable_type
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items, unwrap_scalar
 from aurora_mysql.sql.parse.samples import REPETITION, PackedParams, Repetition
 from aurora_mysql.sql.result import Value
@@ -50,13 +51,14 @@ def may_read_column(statement: exp.Expr, name: str) -> bool:
     )
 
 
-def push_down_names(condition: exp.Expression, scope: Scope, tables: Sequence[BoundTable]) -> None:
+def push_down_names(condition: exp.Expression, scope: Scope) -> None:
     """Record the names that a bound WHERE clause requires, so that rows of other objects are not generated.
 
     This also holds on the nullable side of an outer join, because an equality rejects the rows that are all NULL.
     A join passes a name on to the columns that it equates with it, unless it keeps their rows without a match.
     """
-    uses = {t.relation: t.use for t in tables if isinstance(t, SystemTableRead) and t.use.relation.filtered_rows}
+    tables = [one for one in list_sources(scope.sources) if isinstance(one, SystemSource | SuppliedSource)]
+    uses = {one.relation: one.use for one in tables if one.use is not None and one.use.relation.filtered_rows}
     if not uses:
         return
     required = _find_names(condition, scope)
@@ -146,8 +148,8 @@ def _match(subject: exp.Expression, value: exp.Expression, scope: Scope) -> _Nam
 def _try_name_source(node: exp.Expression) -> NameSource | None:
     if type(node) is exp.Anonymous and (declared := find_variable_type(node)) is not None and declared.charset:
         node = node.expressions[0]
-    if type(node) is exp.Literal and node.is_string and (index := node.meta.get("param")) is not None:
-        return partial(_read_literal, index, node.meta.get(REPETITION))
+    if type(node) is exp.Literal and node.is_string and (index := PARAM.get(node)) is not None:
+        return partial(_read_literal, index, REPETITION.get(node))
     if type(node) is exp.Anonymous and node.name.lower() in ("database", "schema"):
         return lambda ctx, params: (ctx.database,)
     return None

@@ -10,11 +10,10 @@ from typing import NamedTuple
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
-from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit, bind_order, make_order_terms
+from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit, bind_order
 from aurora_mysql.sql.bind.clauses.row_order import find_input_order
 from aurora_mysql.sql.bind.clauses.stateful_select import follows_index
 from aurora_mysql.sql.bind.columns import bind_stored_column
@@ -23,11 +22,12 @@ from aurora_mysql.sql.bind.output import bind_item, describe_item
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
 from aurora_mysql.sql.bind.statement import StatementBinder
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
-from aurora_mysql.sql.bound_tree.queries import BoundSelect, OutputColumn, SortKey, Ties, list_tables
-from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.groups import OrderTerm
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, Select, Ties
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.bound_tree.relations import Relation
+from aurora_mysql.sql.bound_tree.sources import TableSource, list_sources
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.column_coercion import INSTANT, target_of
 from aurora_mysql.sql.plan.searches import Search
@@ -83,35 +83,40 @@ def bind_target_rows(
     queries.context.copies_instants = any(target_of(value) == INSTANT for value in values_written)
     parent, ctes = (None, ()) if with_ is None else bind_with(queries, with_, None)
     binder, scope = queries.binder, Scope(parent=parent, database=plan_ctx.database)
-    sources = FromClause(queries, scope).bind(source, [])
+    FromClause(queries, scope).bind(source, [])
     found, items = _select_targets(scope.relations, targets, list_columns)
     scope.clause = "field list"
     items += [binder.bind(item, scope) for item in extra_items]
     columns = [describe_item("", e, merged=plan_ctx.stores_values) for e in items]
-    values = tuple(map(bind_item, items, columns))
+    items = list(map(bind_item, items, columns))
     if binder.context.has_assignment:
         raise refuse_form()
     for e, column in () if state is None else _bind_stateful(binder, state, scope):
         items.append(e)
         columns.append(column)
-        values += (bind_item(e, column),)
     scope.clause = "where clause"
-    conditions = [] if where is None else [binder.bind_condition(where.this, scope)]
+    conditions = () if where is None else (binder.bind_condition(where.this, scope),)
     scope.clause = "order clause"
     keys = [] if order is None else bind_order(binder, order, scope)
-    tests, terms = tuple(test for _, test in conditions), make_order_terms(keys)
-    reads = Select(sources=scope.sources, where=tests, items=values, order=terms, limit=bind_count(limit))
-    query = BoundSelect(columns, reads, reads=reads, items=items, sources=sources, ctes=ctes, order=keys)
-    query.where, query.limit = [e for e, _ in conditions], bind_limit(queries.context, limit)
+    query = BoundSelect(
+        columns=columns,
+        ctes=ctes,
+        sources=scope.sources,
+        where=conditions,
+        items=items,
+        order=keys,
+        sort_key_count=len(keys),
+        limit=bind_limit(queries.context, limit),
+    )
     if binder.context.has_assignment:
         raise refuse_form()
     if state is not None:
-        limited = replace(reads, limit=bind_count(state.limits.get("limit")))
+        limited = replace(query, limit=bind_count(state.limits.get("limit")))
         state.follows_index = follows_index(queries.planner, scope, limited)
     binder.state = state
     rows = _order_rows(queries, query, found, has_values=bool(extra_items or state))
     if state is not None and state.has_calls:
-        state.input_select = query.reads
+        state.input_select = rows.query
     return rows
 
 
@@ -122,29 +127,29 @@ def select_keys(
 
     With `applies_order`, it has the order of `select` and ends at its LIMIT. Rows that OFFSET skips are included.
     """
-    relations = [table.relation for table in list_tables(select.sources)]
+    relations = [table.relation for table in list_sources(select.sources)]
     found, items = _select_targets(relations, targets, attrgetter("key_positions"))
-    keys = [SortKey(key.value, key.descends) for key in select.order] if applies_order else []
-    reads = Select(
-        sources=select.reads.sources,
-        where=select.reads.where,
-        items=tuple(map(get_row_form, items)),
-        order=make_order_terms(keys),
-        limit=select.limit if applies_order else None,
+    keys = [OrderTerm(term.value, term.key, term.descends) for term in select.sort_keys] if applies_order else []
+    limit = select.stopping_limit if applies_order else None
+    if limit is not None and select.offset is not None:
+        limit = Expr(types.INT, (limit, select.offset), operation="row_total")
+    query = BoundSelect(
+        columns=[describe_item("", e) for e in items],
+        ctes=select.ctes,
+        sources=select.sources,
+        where=select.where,
+        items=items,
+        order=keys,
+        sort_key_count=len(keys),
+        limit=limit,
     )
-    if reads.limit is not None and select.offset is not None:
-        total = tree.Call(types.INT, (reads.limit, select.offset), opcode=opcodes.Arithmetic.add("signed"))
-        reads = replace(reads, limit=total)
-    columns = [describe_item("", e) for e in items]
-    query = BoundSelect(columns, reads, reads=reads, items=items, sources=select.sources, ctes=select.ctes, order=keys)
-    query.where, query.limit = select.where, reads.limit
     return _order_rows(queries, query, found, has_values=False)
 
 
 def _select_targets(
     relations: Sequence[Relation], names: Sequence[str] | None, list_columns: Callable[[Table], Sequence[int]]
-) -> tuple[list[Target], list[BoundExpr]]:
-    targets, items = list[Target](), list[BoundExpr]()
+) -> tuple[list[Target], list[Expr]]:
+    targets, items = list[Target](), list[Expr]()
     for relation in relations if names is None else [_find_target(relations, name) for name in names]:
         if relation.table is not None:
             positions = list_columns(relation.table)
@@ -155,21 +160,20 @@ def _select_targets(
 
 def _order_rows(queries: StatementBinder, query: BoundSelect, targets: list[Target], *, has_values: bool) -> TargetRows:
     """Complete the order of `query` with the order of its access plan, if that can matter."""
-    relations = [table.relation for table in list_tables(query.sources)]
+    relations = [table.relation for table in list_sources(query.sources)]
     is_join = len(relations) > 1
     is_ordered = bool(query.order) or (query.limit is not None and not is_join)
     if not is_ordered and len(relations) == len(targets) == 1:
         # InnoDB changes and locks the rows in the order of the index that finds them.
-        search = next(queries.planner.plan(query.reads).loops.list_reads())[1].search
+        search = next(queries.planner.plan(query).loops.list_reads())[1].search
         is_ordered = (
             search is not None and len(search.scans) == 1 and not (search.index.is_primary or search.is_one_row)
         )
     # A row that a join finds several times gets the new values of its first match.
     if is_ordered or query.limit is not None or (has_values and is_join):
         query.ties, query.keeps_order = Ties.READ_ORDER, True
-    if query.keeps_order or queries.planner.plan(query.reads).has_choices():
-        input_order = find_input_order(queries, relations, query.reads)
-        query.row_form = query.reads = replace(query.reads, input_order=input_order)
+    if query.keeps_order or queries.planner.plan(query).has_choices():
+        query = replace(query, input_order=find_input_order(queries, relations, query))
     return TargetRows(queries, query, targets, is_ordered)
 
 
@@ -179,24 +183,22 @@ def find_first_table(update: exp.Expression, plan_ctx: PlanContext) -> tuple[str
     parts = {"from_": exp.From(this=copied["this"]), "where": copied.get("where"), "with_": copied.get("with_")}
     select = plan_ctx.track_temporary(exp.Select(expressions=[exp.true()], **parts))
     queries = StatementBinder(select, plan_ctx)
-    bound = queries.query(select, None).row_form
+    bound = queries.query(select, None)
     assert isinstance(bound, Select)
     (first, loop), *others = queries.planner.plan(bound).loops.list_reads()
-    if loop.search is None or not isinstance(first, tree.TableSource):
+    if loop.search is None or not isinstance(first, TableSource):
         return None
-    is_read_again = any(isinstance(one, tree.TableSource) and one.table is first.table for one, _ in others)
+    is_read_again = any(isinstance(one, TableSource) and one.table is first.table for one, _ in others)
     return None if is_read_again else (first.alias, loop.search)
 
 
-def _bind_stateful(
-    binder: ExpressionBinder, state: StatefulStatement, scope: Scope
-) -> list[tuple[BoundExpr, OutputColumn]]:
+def _bind_stateful(binder: ExpressionBinder, state: StatefulStatement, scope: Scope) -> list[tuple[Expr, OutputColumn]]:
     """Set `state.select` to the bound conditions and values of a write, and return their inputs."""
     binder.state, state.scope = state, scope
     bound = [binder.bind(node, scope) for node in state.values]
     values = tuple(bind_item(e, describe_item("", e, merged=True)) for e in bound)
     scope.clause = "where clause"
-    conditions = tuple(binder.bind_condition(node, scope)[1] for node in state.conditions)
+    conditions = tuple(binder.bind_condition(node, scope) for node in state.conditions)
     state.select = Select(where=conditions, items=values)
     state.add_inputs([*conditions, *values], is_grouped=False)
     binder.state, binder.context.has_assignment = None, False

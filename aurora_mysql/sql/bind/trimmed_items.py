@@ -1,7 +1,7 @@
 """Derives whether a select item may be NULL, and trims it to the nodes on which its length depends.
 
 A cached plan keeps the trimmed item, because ``CONCAT(name, 'x')`` and ``CONCAT(name, 'xyz')`` share a plan but not a
-length. The item must therefore not keep subqueries, long literals or the row forms of operations alive.
+length. The item must therefore not keep subqueries or long literals alive.
 """
 
 from __future__ import annotations
@@ -10,11 +10,13 @@ from contextlib import suppress
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, BoundLiteral
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Unsupported
 from aurora_mysql.sql.bound_tree.groups import BoundWindow, GroupConcat, GroupKey
-from aurora_mysql.sql.bound_tree.operators import BoundCase, BoundSubquery, IntegerRangeCheck, MixedIn
+from aurora_mysql.sql.bound_tree.operators import BoundCase, BoundCast, IntegerRangeCheck, MixedIn
+from aurora_mysql.sql.bound_tree.predicates import LongInList
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.lengths import TrimmedItem
@@ -33,13 +35,17 @@ class ItemTrimmer:
     def __init__(self, *, has_null_rows: bool) -> None:
         self._has_null_rows, self._remaining = has_null_rows, _MAX_NODES
 
-    def trim(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
+    def trim(self, e: Expr) -> tuple[TrimmedItem, bool]:
         """Return `e` without the parts that don't matter, and whether it may be NULL."""
         item, nullable = self._trim(e)
         item.nullable = nullable
         return item, nullable
 
-    def _trim(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
+    def _trim(self, e: Expr) -> tuple[TrimmedItem, bool]:
+        if isinstance(e, LongInList):
+            return self._trim(e.expansion)
+        if not e.operation or isinstance(e, Unsupported):
+            return self._trim(e.args[0])
         self._remaining -= 1
         if self._remaining < 0:
             return _UNKNOWN, True
@@ -51,19 +57,19 @@ class ItemTrimmer:
             return self.trim(e.args[0])
         if isinstance(e, GroupConcat):
             return TrimmedItem(e.operation, e.type, chars=e.max_bytes), True
-        return _trim_subquery(e) if isinstance(e, BoundSubquery) else self._trim_operation(e)
+        return _trim_subquery(e) if isinstance(e, Subquery) else self._trim_operation(e)
 
-    def _trim_column(self, e: BoundExpr, column: RelationColumn) -> tuple[TrimmedItem, bool]:
+    def _trim_column(self, e: Expr, column: RelationColumn) -> tuple[TrimmedItem, bool]:
         """Trim a column. One that a query computes becomes the operation "derived" of that query's item."""
         is_outer = self._has_null_rows or column.relation is None or column.relation.nullable
         if (origin := column.computed_by) is not None:
             return TrimmedItem("derived", e.type, (origin.value,)), is_outer or origin.nullable
         return TrimmedItem("column", e.type), is_outer or column.column is None or column.column.nullable
 
-    def _trim_operation(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
+    def _trim_operation(self, e: Expr) -> tuple[TrimmedItem, bool]:
         name, t = e.operation, e.type
         operands = (
-            e.results if isinstance(e, BoundCase) else e.args[: e.width] if isinstance(e, BoundWindow) else e.args
+            e.results if isinstance(e, BoundCase) else e.args[: e.width] if isinstance(e, BoundWindow) else e.operands
         )
         if len(operands) > self._remaining:
             return TrimmedItem(name if t.kind == "bool" else "unknown", t), True
@@ -77,7 +83,7 @@ class ItemTrimmer:
             item.chars = e.length
             if e.target == "year":
                 item.type = types.from_column_type(ColumnType("year"))
-        elif name == "introducer" and t.kind == "string" and isinstance(data := e.args[0].constant, bytes):
+        elif name == "introducer" and t.kind == "string" and isinstance(data := operands[0].constant, bytes):
             with suppress(UnicodeDecodeError):
                 item.chars = len(data.decode(t.byte_codec or ("ascii" if t.charset == "ascii" else "utf8")))
         elif isinstance(e, FunctionCall) and name == "extract":
@@ -96,10 +102,10 @@ def _trim_literal(e: BoundLiteral) -> TrimmedItem:
     return item
 
 
-def _trim_subquery(e: BoundSubquery) -> tuple[TrimmedItem, bool]:
+def _trim_subquery(e: Subquery) -> tuple[TrimmedItem, bool]:
     if e.operation != "subquery":
         return TrimmedItem(e.operation, e.type), e.operation != "exists"
-    if not isinstance(query := e.query, BoundSelect) or (origin := query.columns[0].origin) is None:
+    if not isinstance(query := e.written_query, BoundSelect) or (origin := query.columns[0].origin) is None:
         return TrimmedItem("unknown", e.type), True
     may_be_empty = bool(query.sources or query.where or query.having or query.limit)
     return TrimmedItem("subquery", e.type, (origin.value,)), origin.nullable or may_be_empty

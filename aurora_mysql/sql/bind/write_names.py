@@ -12,6 +12,7 @@ from sqlglot import exp
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
+from aurora_mysql.sql.bind.output import FILLED
 from aurora_mysql.sql.bind.scope import ResolvedNames, Scope
 from aurora_mysql.sql.bind.statement import StatementBinder
 from aurora_mysql.sql.bound_tree.relations import Relation as Relation
@@ -132,7 +133,7 @@ class Names:
         query = node.find_ancestor(exp.Select, exp.SetOperation)
         if query is None:
             return self._first
-        if not isinstance(query, exp.Select) or "filled" in query.meta:
+        if not isinstance(query, exp.Select) or FILLED.is_on(query):
             return None
         if id(query) not in self._found.scopes and (parent := self._find_scope(query)) is not None:
             with self._binding():  # the binder has seen only a copy

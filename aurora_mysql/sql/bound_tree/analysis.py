@@ -6,64 +6,67 @@ from collections.abc import Sequence
 from dataclasses import fields
 from functools import cache
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
+from aurora_mysql.sql.bound_tree.calls import SessionValue
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Parameter, RepeatedParameter
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 
 RANDOM_FUNCTIONS = frozenset(("rand", "uuid", "uuid_short", "random_bytes"))
 
 
-def has_subquery(e: BoundExpr) -> bool:
-    return any(isinstance(part, BoundSubquery) for part in e.walk())
+def has_subquery(e: Expr) -> bool:
+    return any(isinstance(part, Subquery) for part in e.walk())
 
 
-def is_random(e: BoundExpr) -> bool:
+def is_random(e: Expr) -> bool:
     """Return True if each evaluation of `e` may give another value."""
-    return any(
-        part.operation in RANDOM_FUNCTIONS
-        or (
-            isinstance(part, BoundSubquery) and isinstance(part.query, BoundSelect) and part.query.outer_row is not None
-        )
-        for part in e.walk()
-    )
+    return any(part.operation in RANDOM_FUNCTIONS or _draws_for_each_row(part) for part in e.walk())
 
 
-def is_random_sequence(e: BoundExpr) -> bool:
+def is_random_sequence(e: Expr) -> bool:
     """Return True for RAND() of a seed that is the same for all rows, which then get the values of one sequence."""
     if e.operation != "rand" or not e.args:
         return False
-    return all(part.args or isinstance(part, BoundLiteral | SessionValue) for part in e.walk())
+    return all(part.operands or isinstance(part, BoundLiteral | SessionValue) for part in e.walk())
 
 
-def has_random_sequence(e: BoundExpr) -> bool:
+def has_random_sequence(e: Expr) -> bool:
     return any(map(is_random_sequence, e.walk()))
 
 
-def list_conjuncts(conditions: Sequence[BoundExpr]) -> list[BoundExpr]:
-    return [part for e in conditions for part in (list_conjuncts(e.args) if e.operation == "and" else [e])]
+def list_conjuncts(conditions: Sequence[Expr]) -> list[Expr]:
+    return [part for e in conditions for part in (list_conjuncts(e.operands) if e.operation == "and" else [e])]
 
 
-def is_same_value(a: BoundExpr, c: BoundExpr) -> bool:
+def is_same_value(a: Expr, c: Expr) -> bool:
     """Return True if both apply the same operations to the same columns and literals, in every execution."""
     if a is c:
         return True
-    if a.origin is not c.origin or a.operation != c.operation or type(a) is not type(c) or a.type != c.type:
+    if a.origin is not c.origin or a.operation != c.operation or a.type != c.type:
         return False
     if isinstance(a, BoundLiteral) and isinstance(c, BoundLiteral):
-        are_fixed = all(e.parameter is None or e.is_pinned for e in (a, c))
-        return (are_fixed or a.parameter == c.parameter) and (a.value, a.written) == (c.value, c.written)
+        indexes = [e.index if isinstance(e, Parameter | RepeatedParameter) else None for e in (a, c)]
+        are_fixed = all(index is None or e.is_pinned for index, e in zip(indexes, (a, c), strict=True))
+        return (are_fixed or indexes[0] == indexes[1]) and (a.value, a.written) == (c.value, c.written)
+    if type(a) is not type(c) or len(a.args) != len(c.args):
+        return False
     kind: type = type(a)
     return all(_is_same_field(getattr(a, name), getattr(c, name)) for name in _list_compared_fields(kind))
 
 
 @cache
 def _list_compared_fields(kind: type) -> list[str]:
-    return ["args", *(one.name for one in fields(kind)[len(fields(BoundExpr)) :])]
+    return ["operands", *(one.name for one in fields(kind)[len(fields(Expr)) :] if one.compare)]
 
 
 def _is_same_field(a: object, c: object) -> bool:
-    if isinstance(a, BoundExpr) and isinstance(c, BoundExpr):
+    if isinstance(a, Expr) and isinstance(c, Expr):
         return is_same_value(a, c)
     if isinstance(a, list | tuple) and isinstance(c, list | tuple):
         return len(a) == len(c) and all(map(_is_same_field, a, c))
     return a == c
+
+
+def _draws_for_each_row(e: Expr) -> bool:
+    query = e.written_query if isinstance(e, Subquery) else None
+    return isinstance(query, BoundSelect) and query.outer_row is not None

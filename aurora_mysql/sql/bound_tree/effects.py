@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
@@ -43,7 +43,7 @@ class SessionCall:
 
     number: int
     run: SessionFunction
-    arguments: Sequence[BoundExpr]
+    arguments: Sequence[Expr]
 
     def read_result(self, ctx: SessionContext, _: object) -> Value:
         return ctx.statement.call_results.get(self.number)

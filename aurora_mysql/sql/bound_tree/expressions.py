@@ -1,20 +1,24 @@
-"""Bound expressions: MySQL's operators and functions, with every name resolved and every type derived.
+"""The base class of bound expressions, and their leaves. The planner and both lowerings read these nodes.
 
-The binder builds one node for each syntax node. Nodes are compared by identity, and a node that occurs twice, such as a
-select item that HAVING names, stands for the same value. They refer neither to a syntax tree nor to a session.
+The binder builds a *written* node for each operation of a statement, with every name resolved and every type derived.
+Between written nodes it inserts *implicit* ones, such as a conversion or the two comparisons of BETWEEN.
+
+Nodes are compared by identity, and a node that occurs twice, such as a select item that HAVING names, stands for the
+same value. They refer neither to a syntax tree nor to a session, and don't change once their statement is bound. Their
+classes are not frozen, because a frozen dataclass is much slower to create.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, replace
+from decimal import Decimal
 
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.context.statement_values import SessionSource
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
+from aurora_mysql.sql.bound_tree.relations import Source
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.typed import Typed
+from aurora_mysql.sql.type_rules.typed import MISSING, Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
 
@@ -24,95 +28,175 @@ class BranchScale:
 
     #: Clients and string functions see that text too, and not only documents and string columns.
     is_shown: bool
-    #: The value with both texts, if the row executor can compute them.
-    row_form: tree.BranchValue | None = None
+    #: For a column of a merged view or derived table, the hidden column that has the text.
+    text: ColumnRef | None = None
 
 
 @dataclass(slots=True, eq=False)
-class BoundExpr(Typed):
-    """An operation on `args`. The subclasses are the operations that have further fields."""
+class Expr(Typed):
+    """An operation on `args`. The subclasses are the operations that have further fields, or that the planner knows."""
 
-    #: A function's first name, or sqlglot's key for an operator, such as "add" or "eq".
-    operation: str
     type: SqlType
-    args: Sequence[BoundExpr] = ()
+    args: Sequence[Expr] = ()
     _: KW_ONLY
-    #: The same value with every conversion explicit, which the planner and the row lowering read.
-    row_form: tree.Expr | None = None
+    #: A function's first name, or sqlglot's key for an operator, such as "add" or "eq". An implicit node has none.
+    operation: str = ""
+    #: The node has the value of its first argument, perhaps under another type.
+    keeps_value: bool = False
     branch_scale: BranchScale | None = None
     #: For a binary literal that is valid UTF-8, the same literal as a character string.
-    as_text: BoundExpr | None = None
+    as_text: Expr | None = None
 
     @property
-    def values(self) -> list[tree.Expr]:
-        """The row forms of the arguments."""
-        return [get_operand(arg) for arg in self.args]
+    def operands(self) -> Sequence[Expr]:
+        """The nearest written nodes below this one."""
+        for arg in self.args:
+            if not arg.operation:
+                return list(dict.fromkeys(_list_written(self.args)))
+        return self.args
 
-    def walk(self) -> Iterator[BoundExpr]:
-        """Yield this node and all below it, apart from those within subqueries."""
+    def walk(self) -> Iterator[Expr]:
+        """Yield this node and all written nodes below it, apart from those within subqueries."""
         pending = [self]
         while pending:
             yield (e := pending.pop())
-            pending += e.args
+            if e.args:
+                pending += e.operands
+
+
+def _list_written(nodes: Sequence[Expr]) -> Iterator[Expr]:
+    for e in nodes:
+        if e.operation:
+            yield e
+        else:
+            yield from _list_written(e.args)
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
-class BoundLiteral(BoundExpr):
-    """A "literal". TRUE, a typed literal such as DATE'...' and a fraction that is a parameter have no `value`."""
+class Relabel(Expr):
+    """The argument's value under another type."""
+
+    keeps_value: bool = True
+
+
+@dataclass(slots=True, eq=False)
+class Unsupported(Expr):
+    """Only DuckDB computes the argument, as a part of the whole query. The planner draws no conclusion from it."""
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class BoundLiteral(Expr):
+    """A literal. TRUE, a typed literal such as DATE'...' and a fraction that is a parameter have no `value`."""
 
     #: The text of a number that is not an integer, or the value of TRUE, FALSE or a typed literal.
     written: Value = None
-    #: The parameter from which each execution reads the value, or None if the value is a part of the plan.
-    parameter: int | None = None
+
+
+@dataclass(slots=True, eq=False)
+class Constant(BoundLiteral):
+    """A literal whose value is a part of the plan."""
+
+    @property
+    def computed_value(self) -> Value:
+        """The value in the form in which the row executor holds it."""
+        value = self.written if self.value is MISSING else self.value
+        if self.operation and self.type.kind == "decimal":
+            return Decimal(value)
+        return bytes(value) if isinstance(value, BytesLiteral) else value
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
-class SessionValue(BoundExpr):
-    """A value that is constant during an execution, such as a variable. It `is_long` if it may have any length."""
-
-    read: SessionSource
-    is_long: bool = False
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class SuppliedValue(BoundExpr):
-    """A value that the row executor passes to another query, as the parameter `index`."""
+class Parameter(BoundLiteral):
+    """A literal of the statement, which may differ in each execution."""
 
     index: int
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
-class BoundCast(BoundExpr):
-    """A "cast" to the node's type. `target` is the kind of that type, or "year" or "geometry"."""
+class RepeatedParameter(BoundLiteral):
+    """A literal of a `Repetition`, which differs in each of its units."""
 
-    target: str
-    length: int | None = None
-    #: The character set that the statement names.
-    charset: str | None = None
+    index: int
 
 
-def get_row_form(e: BoundExpr) -> Expr:
-    return tree.Unsupported(e.type) if e.row_form is None else relabel(e.row_form, e.type)
+@dataclass(slots=True, eq=False, kw_only=True)
+class SuppliedValue(Expr):
+    """A value that a query receives as its parameter `index`: a program's variable, or a value of an outer row."""
+
+    index: int
+    #: The parameter follows the statement's literals, so a row program has no register for it.
+    is_appended: bool = False
 
 
-def get_operand(e: BoundExpr) -> Expr:
-    """Return the row form of an operand, from which a conversion can also take the text of its chosen branch."""
-    if e.branch_scale is not None and e.branch_scale.row_form is not None:
-        return e.branch_scale.row_form
-    return drop_branch_text(get_row_form(e))
+@dataclass(slots=True, eq=False, kw_only=True)
+class ColumnRef(Expr):
+    """A column as it is stored, so a TIMESTAMP is in UTC."""
+
+    source: Source
+    position: int
 
 
-def drop_branch_text(value: Expr) -> Expr:
-    return value.operands[0] if isinstance(value, tree.BranchValue) else value
+@dataclass(slots=True, eq=False)
+class LocalTime(Expr):
+    """A TIMESTAMP column in the session's time zone. Its argument is the stored column."""
 
 
-def get_shown_text(e: BoundExpr) -> Expr:
-    """Return the row form of the text that clients see (see `BranchScale`)."""
-    value = get_operand(e)
-    return value.shown if isinstance(value, tree.BranchValue) and value.shown else tree.Unsupported(types.STRING)
+@dataclass(slots=True, eq=False)
+class Let(Expr):
+    """Evaluates all arguments but the last once, for their occurrences in the last one, which is the result."""
 
 
-def relabel(expr: Expr, t: SqlType) -> Expr:
-    if expr.type is t or expr.type == t:
-        return expr
-    return (tree.DateString if isinstance(expr, tree.DateString) else tree.Relabel)(t, (expr,))
+def make_constant(value: int | str | None) -> Expr:
+    return Constant(types.NULL if value is None else types.STRING if isinstance(value, str) else types.INT, value=value)
+
+
+def relabel(e: Expr, t: SqlType) -> Expr:
+    return e if e.type is t or e.type == t else Relabel(t, (e,), is_date_string=e.is_date_string)
+
+
+def get_written(e: Expr) -> Expr:
+    """Return the written node that `e` is, or that it converts."""
+    while not e.operation and e.args:
+        e = e.args[0]
+    return e
+
+
+def strip_labels(e: Expr) -> Expr:
+    """Return the node whose value `e` only passes on."""
+    while e.keeps_value:
+        e = e.args[0]
+    return e
+
+
+def find_stored_instant(e: Expr) -> Expr | None:
+    """Return the time in UTC from which `e` was converted. A local time may stand for two instants."""
+    e = strip_labels(e)
+    return e.args[0] if isinstance(e, LocalTime) else None
+
+
+def share(values: Sequence[Expr], result: Expr) -> Expr:
+    """Return `result`, in which `values` occur several times but are evaluated once."""
+    computed = [value for value in values if not isinstance(strip_labels(value), _PLAIN_VALUES)]
+    return Let(result.type, (*computed, result)) if computed else result
+
+
+_PLAIN_VALUES = ColumnRef, LocalTime, Constant, Parameter
+
+
+def describe_supplied(index: int, e: Expr) -> SuppliedValue:
+    """Return what another query must know about a value that it receives as the parameter `index`."""
+    t = replace(e.type, irregular=True) if e.type.kind == "string" else e.type
+    names = ("name", "explicit", "is_implicit", "is_system_constant", "is_date_string", "may_be_time")
+    return SuppliedValue(
+        t,
+        operation="supplied",
+        index=index,
+        is_appended=True,
+        has_literals=True,
+        **{name: getattr(e, name) for name in names},
+    )
+
+
+def mark_unsupported(e: Expr) -> Expr:
+    """Return a node that stands for `e`, and leaves the whole query to DuckDB."""
+    return Unsupported(e.type, (e,), operation=e.operation, branch_scale=e.branch_scale, **e.copy_facts())

@@ -2,17 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from aurora_mysql.catalog.model import Column, Table
-from aurora_mysql.sql.bound_tree.tree import Source
 from aurora_mysql.sql.context.required_privileges import Privilege, SecurityContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.type_rules.lengths import TrimmedItem
 from aurora_mysql.sql.type_rules.types import SqlType
+
+#: The position of a derived table's hidden column that numbers its rows.
+ROW_NUMBER = -1
+
+
+class CteKey:
+    """Identifies a CTE. A reference to the query itself would form a cycle in a recursive one."""
+
+
+@dataclass(slots=True, eq=False)
+class Source:
+    """Something that a FROM clause reads. Its subclasses are in `sources`."""
+
+    alias: str
+    #: These two are set if a statement's names can refer to the source. The relation drops its columns after planning.
+    relation: Relation = field(init=False, repr=False)
+    columns: Sequence[RelationColumn] = field(init=False, repr=False)
+
+
+_RELEASED = Source("")
 
 #: Takes positions of a query's output columns, and those of the columns known not to be NULL. Returns the positions
 #: that the former determine (see `functional_dependencies`).
@@ -98,7 +117,6 @@ class Relation:
     determined_outputs: DeterminedOutputs | None = None
     #: The columns of earlier tables that a LATERAL table reads.
     lateral_inputs: frozenset[RelationColumn] = frozenset()
-    #: The relation in the row form.
     source: Source = field(kw_only=True)
     #: The client's spelling of `alias`, if lower_case_table_names has changed it.
     written_alias: str = field(default="", kw_only=True)
@@ -109,11 +127,14 @@ class Relation:
         return self.written_alias or self.alias
 
     def __post_init__(self) -> None:
+        self.source.relation = self
+        self.source.columns = self.columns
         for position, column in enumerate(self.columns):
             column.relation, column.position = self, position
 
     def break_cycles(self) -> None:
-        """Break the reference cycles between the relation and its columns."""
+        """Break the reference cycles between the relation, its source and its columns."""
+        self.source = _RELEASED
         self.columns = []
         self.determined_outputs = None
 

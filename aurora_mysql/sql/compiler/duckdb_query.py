@@ -6,7 +6,7 @@ from copy import copy
 from dataclasses import dataclass
 
 from aurora_mysql.engine.rows.case_stats import SingleCase
-from aurora_mysql.sql.bound_tree.queries import BoundQuery
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower.duckdb.builder import Builder
@@ -40,7 +40,7 @@ class DuckDBQuery:
 class DeferredQuery:
     """A bound query with all that its lowering needs. Any session that shares the plan may lower it."""
 
-    query: BoundQuery
+    query: Query
     planner: AccessPlanner
     settings: SessionSettings
     services: InstanceServices
@@ -64,9 +64,10 @@ class DeferredQuery:
         return DuckDBQuery(sql, sources, builder.narrowed, assumed, sort, exact, skipped_count, keyed)
 
     def _lower_skipped_count(self) -> tuple[str, list[ParamSource]] | None:
-        if self.query.offset is None or self.query.limit is None:
+        limit = self.query.stopping_limit
+        if self.query.offset is None or limit is None:
             return None
         builder, skipped = Builder(self.settings, self.services, False), copy(self.query)
         skipped.limit, skipped.offset = self.query.offset, None
         rows = make_lowering(builder, self.planner).lower_query(skipped).sql
-        return builder.finish(f"SELECT count(*) FROM ({rows}) WHERE {write_count(builder, self.query.limit)} > 0")
+        return builder.finish(f"SELECT count(*) FROM ({rows}) WHERE {write_count(builder, limit)} > 0")

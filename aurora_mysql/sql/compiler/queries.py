@@ -20,14 +20,15 @@ from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bind.statement import StatementBinder
 from aurora_mysql.sql.bind.target_rows import TargetRows
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundSelect, OutputColumn
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import Query, TableSource
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, InputSelect
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.compiler.compiled_query import CompiledCall, CompiledQuery, TargetQuery
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.row_calls import SessionRowCall
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
@@ -39,7 +40,7 @@ from aurora_mysql.sql.result import Value
 MAX_KEPT_CHARS = 256
 #: Deferred lowering runs on the event loop, so a larger tree is lowered during planning, which may use a thread.
 _MAX_DEFERRED_BYTES = 200_000
-#: The approximate sizes of the parts of a bound tree, with their row forms and access plans.
+#: The approximate sizes of the parts of a bound tree, with their access plans.
 _QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES, _OUTPUT_BYTES = 2_800, 4_000, 300, 700, 900
 
 
@@ -47,7 +48,7 @@ class BoundStatement(NamedTuple):
     """A statement's query, with the binder that has collected its tables and calls."""
 
     queries: StatementBinder
-    query: BoundQuery
+    query: Query
 
 
 def bind_statement(
@@ -74,8 +75,13 @@ def bind_statement(
         if (template := queries.column_names.take_inner_template(column.name)) is not None:
             plan_ctx.headings.setdefault(position, template)
     if plan_ctx.bound_queries is not None:
-        plan_ctx.bound_queries.append((query.row_form, queries.planner))
+        plan_ctx.bound_queries.append((get_locked_query(query), queries.planner))
     return BoundStatement(queries, query)
+
+
+def get_locked_query(query: Query) -> Query:
+    """Return the query that reads the rows which `query` locks."""
+    return query.locked if isinstance(query, InputSelect) else query
 
 
 def describe_query(
@@ -106,7 +112,7 @@ def compile_target_rows(rows: TargetRows, *, for_rows: bool = True, locks: LockR
     """Compile the query for the rows that a statement writes or locks, as :func:`compile_statement` does."""
     queries, query, targets, is_ordered = rows
     if (bound_queries := queries.context.plan_ctx.bound_queries) is not None:
-        bound_queries.append((query.row_form, queries.planner))
+        bound_queries.append((query, queries.planner))
     compiled = _compile(queries, query, optimistic=False, for_rows=for_rows, locks=locks)
     extra_start = sum(len(target.positions) for target in targets)
     return TargetQuery(
@@ -115,15 +121,16 @@ def compile_target_rows(rows: TargetRows, *, for_rows: bool = True, locks: LockR
 
 
 def _compile(
-    queries: StatementBinder, query: BoundQuery, *, optimistic: bool, for_rows: bool, locks: LockRules | None
+    queries: StatementBinder, query: Query, *, optimistic: bool, for_rows: bool, locks: LockRules | None
 ) -> CompiledQuery:
     context, plan_ctx, lock_plan = queries.context, queries.context.plan_ctx, None
-    assigned = None if locks is None else locks.assign(query.row_form, context.table_sources)
+    locked = get_locked_query(query)
+    assigned = None if locks is None else locks.assign(locked, context.table_sources)
     viewed = {one.table.id: ViewedTable(one.table) for one in context.table_sources if one.reads_view}
     # Only a locking program can read two states.
     program = _try_lower_to_rows(queries, query, assigned) if for_rows and (locks or not viewed) else None
     if assigned is not None:
-        lock_plan = LockPlan(query.row_form, assigned, len(plan_ctx.params), context.settings.tzinfo, program)
+        lock_plan = LockPlan(locked, assigned, len(plan_ctx.params), _make_row_context(queries), program)
     # A retry with the exact SQL would repeat these effects.
     optimistic = optimistic and not (any(context.sleeps) or context.calls or context.stored_calls)
     return CompiledQuery(
@@ -143,30 +150,33 @@ def _compile(
     )
 
 
-def _compile_arguments(queries: StatementBinder, arguments: Sequence[BoundExpr]) -> CompiledQuery | None:
+def _compile_arguments(queries: StatementBinder, arguments: Sequence[Expr]) -> CompiledQuery | None:
     """Return the query for the arguments of a call that precedes the statement, if the call has any."""
     if not arguments:
         return None
-    row = Select(items=tuple(map(get_row_form, arguments)))
-    query = BoundSelect([OutputColumn("", e.type) for e in arguments], row, reads=row, items=arguments)
+    query = BoundSelect(columns=[OutputColumn("", e.type) for e in arguments], items=arguments)
     is_plain = all(e.type.kind in ("string", "int", "uint", "null") for e in arguments)
     program = _try_lower_to_rows(queries, query, None) if is_plain else None
     return CompiledQuery(duckdb=_lower_or_defer(queries, query, program, optimistic=False), program=program)
 
 
+def _make_row_context(queries: StatementBinder) -> RowContext:
+    return RowContext.from_plan(queries.context.plan_ctx, node_count=queries.context.node_count)
+
+
 def _try_lower_to_rows(
-    queries: StatementBinder, query: BoundQuery, locks: Mapping[TableSource, Lock] | None
+    queries: StatementBinder, query: Query, locks: Mapping[TableSource, Lock] | None
 ) -> RowProgram | None:
     context, plan_ctx = queries.context, queries.context.plan_ctx
     has_row_calls = any(isinstance(call, SessionRowCall) for call in context.stored_calls)
     has_calls = has_row_calls or context.sleeps or (context.calls and not context.runs_calls_first)
-    form: Query | None = query.row_form
+    form: Query | None = query
     if (state := queries.binder.state) is not None:
         form = None if context.calls else state.input_select
     if has_calls or form is None or context.has_assignment or not plan_ctx.uses_row_store or plan_ctx.single_use:
         return None
     try:
-        program = compile_query(form, queries.planner, len(plan_ctx.params), context.settings.tzinfo, locks=locks)
+        program = compile_query(form, queries.planner, len(plan_ctx.params), _make_row_context(queries), locks=locks)
     except NeedsDuckDB:
         return None
     # The core would repeat a pass over the tables without undoing its effects.
@@ -174,7 +184,7 @@ def _try_lower_to_rows(
 
 
 def _lower_or_defer(
-    queries: StatementBinder, query: BoundQuery, program: RowProgram | None, *, optimistic: bool
+    queries: StatementBinder, query: Query, program: RowProgram | None, *, optimistic: bool
 ) -> DeferredQuery | DuckDBQuery:
     """Return the query for DuckDB, or defer it if `program` runs first and the bound tree is small enough to keep."""
     context, plan_ctx = queries.context, queries.context.plan_ctx
@@ -192,7 +202,7 @@ def _is_long(literal: Value) -> bool:
     return isinstance(literal, tuple) or (isinstance(literal, str | bytes) and len(literal) > MAX_KEPT_CHARS)
 
 
-def _estimate_bytes(queries: StatementBinder, query: BoundQuery) -> int:
+def _estimate_bytes(queries: StatementBinder, query: Query) -> int:
     context = queries.context
     tables = [*(source.table for source in context.table_sources), *(use.relation for use in context.relations)]
     table_bytes = sum(_TABLE_BYTES + _COLUMN_BYTES * len(table.columns) for table in tables)

@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.tracked_catalog import track_lookups
 from aurora_mysql.sql.parse.ast_cleanup import break_cycles, find_partial_trees
 from aurora_mysql.sql.parse.column_names import ColumnNameTemplate, Spelling
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.trees import Node, list_nodes
 from aurora_mysql.sql.result import Result, ResultColumn, Value
 
@@ -45,7 +46,7 @@ class PlanContext:
 
     Attributes:
         sql_text: the statement as the client wrote it, for result column names and error messages.
-        params: values of the extracted literals; a literal node carries its index in ``node.meta["param"]``.
+        params: values of the extracted literals; a literal node carries its index as `PARAM`.
         pinned_params: indexes of parameters whose values the plan depends on; they become part of its cache key.
         inlined_params: indexes of parameters that affect only the generated SQL text. They are pinned later unless
             a planner handles them. None pins them immediately.
@@ -150,7 +151,7 @@ class PlanContext:
     def pin_literals(self, node: Node) -> None:
         """Make the plan depend on the value of every extracted literal in `node`."""
         for child in list_nodes(node):
-            index = child.meta.get("param")
+            index = PARAM.get(child)
             if index is not None:
                 self.pinned_params.add(index)
 

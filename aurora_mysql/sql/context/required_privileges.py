@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.model import View
 from aurora_mysql.catalog.stored_programs import Routine
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.trees import Node
 
 #: (privilege, database, table or routine); '' for a level that does not apply.
@@ -102,31 +103,33 @@ def require_definer_execute(needs: RequiredPrivileges, routine: Routine) -> None
 
 # -- syntax tree annotations --
 
-_SECURITY_CTX, _TARGET, _METADATA_ONLY = "actor", "target", "shown"
+_SECURITY_CTX = MetaKey[SecurityContext]("actor")
+_TARGET = MetaKey[bool]("target")
+_METADATA_ONLY = MetaKey[bool]("shown")
 
 
 def get_security_context(node: Node) -> SecurityContext | None:
-    return node.meta.get(_SECURITY_CTX)
+    return _SECURITY_CTX.get(node)
 
 
 def set_security_context(node: Node, security_ctx: SecurityContext) -> None:
-    node.meta[_SECURITY_CTX] = security_ctx
+    _SECURITY_CTX.set(node, security_ctx)
 
 
 def mark_metadata_only(node: Node) -> None:
     """Let any DML privilege on the table that `node` names be enough, as it is to show the columns of a view."""
-    node.meta[_METADATA_ONLY] = True
+    _METADATA_ONLY.set(node, True)
 
 
 def read_privilege(node: Node) -> str:
     """Return the privilege that a query requires on the table that `node` names."""
-    return ANY_DML_PRIVILEGE if _METADATA_ONLY in node.meta else "SELECT"
+    return ANY_DML_PRIVILEGE if _METADATA_ONLY.is_on(node) else "SELECT"
 
 
 def mark_target(node: Node) -> None:
     """Mark `node` as a table that the statement writes, and whose privileges are already recorded."""
-    node.meta[_TARGET] = True
+    _TARGET.set(node, True)
 
 
 def is_target(node: Node) -> bool:
-    return _TARGET in node.meta
+    return _TARGET.is_on(node)

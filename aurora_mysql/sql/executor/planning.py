@@ -28,6 +28,7 @@ from aurora_mysql.sql.executor.list_padding import ListPadding
 from aurora_mysql.sql.executor.long_statements import try_apply_plan
 from aurora_mysql.sql.executor.long_views import find_long_views
 from aurora_mysql.sql.executor.planning_threads import PlanningThreads
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
 from aurora_mysql.sql.parse.column_names import add_sized_columns, list_used_params
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
@@ -277,7 +278,8 @@ class Planning:
     ) -> tuple[CachedPlan, Sequence[Value]]:
         """Plan an expensive statement in a worker thread, retrying if something that it uses changes meanwhile."""
         chars = statement.length
-        shape = key = None
+        shape = None
+        key: PlanKey | None = None
         if statement.type in PARAMETERIZED_STATEMENTS:
             shape = await self._threads.run(ctx, chars, partial(_parameterize_and_hash, statement))
         for _ in range(MAX_REPLANS):
@@ -414,7 +416,8 @@ def _run_planner(shape: Fingerprint | None, statement: Statement, plan_ctx: Plan
             plan = plan_parameterized(shape, statement, plan_ctx)
             queries, plan_ctx.bound_queries = plan_ctx.bound_queries, None
             if queries:
-                plan_ctx.scans_table = any(scans_table(*query) for query in queries)
+                row_context = RowContext.from_plan(plan_ctx)
+                plan_ctx.scans_table = any(scans_table(*query, row_context) for query in queries)
     if plan.cacheable and not plan_ctx.single_use:
         release_snapshot(plan_ctx.catalog, plan_ctx.engine)
         plan_ctx.plan_bytes = detach_and_measure(

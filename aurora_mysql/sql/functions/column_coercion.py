@@ -6,19 +6,25 @@ conversions happen inside the expression, through two internal calls: ``_of_colu
 
 from __future__ import annotations
 
+from typing import TypeVar
+
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER, type_from_call_name
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.result_coercion import BLOB_TYPES, SIZED_STRING_TYPES
 from aurora_mysql.sql.type_rules.types import SqlType
 
+_Value = TypeVar("_Value")
+
 #: The meta keys of the two calls, for the value's column type and for the kind of the target column.
-_OF_COLUMN, _FOR_COLUMN = "of_column", "for_column"
+_OF_COLUMN = MetaKey[ColumnType]("of_column")
+_FOR_COLUMN = MetaKey[str]("for_column")
 #: The target of a column or variable that is copied to a TIMESTAMP column.
 INSTANT = "instant"
 #: The target of a column or variable that is copied to a BLOB column.
@@ -27,9 +33,9 @@ _NON_STRING_KINDS = types.NUMERIC | {"date", "datetime", "time"}
 _LITERALS = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var)
 
 
-def _call(node: exp.Expression, name: str, annotation: object) -> exp.Expression:
-    call = exp.Anonymous(this=f"_{name}", expressions=[node.copy()])
-    call.meta[name] = annotation
+def _call(node: exp.Expression, key: MetaKey[_Value], annotation: _Value) -> exp.Expression:
+    call = exp.Anonymous(this=f"_{key.name}", expressions=[node.copy()])
+    key.set(call, annotation)
     return call
 
 
@@ -42,7 +48,7 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
     """Wrap `node` in the conversion for storing it in `column`, if it may need one. `table` resolves its columns."""
     target = types.from_column_type(column.type).kind
     is_wide = isinstance(node, exp.Literal) and not node.is_string and len(node.this) > types.MAX_DIGITS
-    if is_wide or (target == "binary" and LITERAL_CHARSET in node.meta):
+    if is_wide or (target == "binary" and LITERAL_CHARSET.is_on(node)):
         return _call(node, _FOR_COLUMN, target)
     if isinstance(node, _LITERALS) or node.name.upper() in ("DEFAULT", "LAST_INSERT_ID"):
         return node
@@ -94,17 +100,17 @@ def needs_conversion(t: SqlType, target: str) -> bool:
 
 def target_of(node: exp.Expression) -> str | None:
     """Return the kind of the target column if `node` comes from `for_column`."""
-    return node.meta.get(_FOR_COLUMN)
+    return _FOR_COLUMN.get(node)
 
 
 def is_internal_call(node: exp.Expression) -> bool:
     """Return True if `node` is one of the two internal calls, not a client's call of a function with the same name."""
-    return _FOR_COLUMN in node.meta or type_of(node) is not None
+    return _FOR_COLUMN.is_on(node) or type_of(node) is not None
 
 
 def find_variable(node: exp.Expression) -> tuple[int, ColumnType] | None:
     """Return the index and the type of the parameter if `node` is a variable in a program's compiled statement."""
-    return node.expressions[0].meta.get(VARIABLE_PARAMETER) if len(node.expressions) == 1 else None
+    return VARIABLE_PARAMETER.get(node.expressions[0]) if len(node.expressions) == 1 else None
 
 
 def find_variable_type(node: exp.Expression) -> ColumnType | None:
@@ -116,8 +122,7 @@ def find_variable_type(node: exp.Expression) -> ColumnType | None:
 
 def type_of(node: exp.Expression) -> ColumnType | None:
     """Return the column type if `node` comes from `of_column` or is a program's variable."""
-    annotation: ColumnType | None = node.meta.get(_OF_COLUMN)
-    return annotation or find_variable_type(node)
+    return _OF_COLUMN.get(node) or find_variable_type(node)
 
 
 def is_member(node: exp.Expression) -> bool:

@@ -28,7 +28,7 @@ from typing import TypedDict, TypeVar, Unpack
 from sqlglot import exp
 
 from aurora_mysql.core.programs.opcodes import Opcode
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.functions.parameters import Implicit, Parameter
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -106,7 +106,7 @@ class Function:
     #: Not all arguments are expressions, so a rule binds the call from its syntax tree.
     is_special: bool = False
     #: The arguments whose values become a part of the plan if they are literals. Rules read them as `constant`.
-    pins: slice | Callable[[Sequence[BoundExpr]], Sequence[Typed]] | None = None
+    pins: slice | Callable[[Sequence[Expr]], Sequence[Typed]] | None = None
 
     #: None if a bind rule derives the type.
     returns: SqlType | ReturnRule | None = None
@@ -201,7 +201,7 @@ class CommonProperties(TypedDict, total=False):
 
     rest: tuple[Parameter, ...]
     syntax: Mapping[type[exp.Expression], tuple[str, ...]]
-    pins: slice | Callable[[Sequence[BoundExpr]], Sequence[Typed]] | None
+    pins: slice | Callable[[Sequence[Expr]], Sequence[Typed]] | None
     max_length: int | LengthRule | None
     nullable: bool | Callable[[Iterable[bool]], bool]
     passes_argument: bool

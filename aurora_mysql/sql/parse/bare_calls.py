@@ -12,18 +12,19 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.sql.parse.dialect import LITERAL_COLLATION
 from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.operands import is_bare_word
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 
 #: A key in the meta of such a word: a column takes precedence over the function.
-_PREFERS_COLUMN = "prefers_column"
+_PREFERS_COLUMN = MetaKey[bool]("prefers_column")
 #: No other stored view starts with a comment. Readers of earlier releases skip it, but would fail on a new field.
 _VIEW_MARK = "/* bare calls */ "
 
 
 def is_bare_call(node: exp.Expression) -> bool:
     """Return True if `node` calls a function without parentheses, whatever columns there are."""
-    return is_bare_word(node) and _PREFERS_COLUMN not in node.meta
+    return is_bare_word(node) and not _PREFERS_COLUMN.is_on(node)
 
 
 def parse_stored_view(definition: str, catalog: Catalog, database: str, collation: str = "") -> exp.Expression:
@@ -31,10 +32,10 @@ def parse_stored_view(definition: str, catalog: Catalog, database: str, collatio
     tree = restore_rollup_calls(fold_names(parse_one_mysql(definition), catalog), catalog, database)
     for literal in tree.find_all(exp.Literal) if collation else ():
         if literal.is_string and not isinstance(literal.parent, exp.Introducer):
-            literal.meta[LITERAL_COLLATION] = collation
+            LITERAL_COLLATION.set(literal, collation)
     if not definition.startswith(_VIEW_MARK):
         for node in filter(is_bare_word, tree.find_all(exp.Column)):
-            node.meta[_PREFERS_COLUMN] = True
+            _PREFERS_COLUMN.set(node, True)
     return tree
 
 

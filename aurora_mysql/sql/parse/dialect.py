@@ -13,16 +13,18 @@ from sqlglot.errors import SqlglotError
 from sqlglot.parser import Parser
 from sqlglot.tokens import TokenType  # type: ignore[attr-defined]
 
+from aurora_mysql.sql.parse.meta_keys import MetaKey
+
 #: Functions with special syntax, which keep sqlglot's parsers.
 _SPECIAL_SYNTAX = {"CAST", "CHAR", "CONVERT", "EXTRACT", "GROUP_CONCAT", "POSITION", "SUBSTR", "SUBSTRING", "TRIM"}
 _SPECIAL_SYNTAX |= {"MATCH", "JSON_TABLE", "WEIGHT_STRING"}
 
 #: The key in a Cast node's meta that distinguishes a typed literal from CAST().
-TYPED_LITERAL = "typed_literal"
+TYPED_LITERAL = MetaKey[bool]("typed_literal")
 #: The meta key that holds the character set of a string literal from a connection that doesn't use UTF-8.
-LITERAL_CHARSET = "literal_charset"
+LITERAL_CHARSET = MetaKey[str]("literal_charset")
 #: The meta key that holds the collation of the connection that created the view of a string literal.
-LITERAL_COLLATION = "literal_collation"
+LITERAL_COLLATION = MetaKey[str]("literal_collation")
 #: The name of the call DEFAULT(column).
 DEFAULT_OF = "_DEFAULT_OF"
 
@@ -42,7 +44,7 @@ def try_parse_leniently(text: str) -> exp.Expression | None:
 def _typed_literal(_: Parser, literal: exp.Expr, kind: exp.Expr) -> exp.Cast:
     """Build a marked cast for DATE'...', TIME'...' or TIMESTAMP'...', where an invalid value is an error, not NULL."""
     node = exp.Cast(this=literal, to=kind)
-    node.meta[TYPED_LITERAL] = True
+    TYPED_LITERAL.set(node, True)
     return node
 
 

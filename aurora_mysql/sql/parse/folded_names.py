@@ -6,6 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import lower_name
+from aurora_mysql.sql.parse.meta_keys import ROW_ALIAS, MetaKey
 from aurora_mysql.sql.parse.trees import Node, list_nodes
 
 #: The arguments of each kind of node that name a database, a table, a CTE or the alias of a table.
@@ -16,7 +17,7 @@ _NAME_ARGUMENTS: dict[type[Node], tuple[str, ...]] = {
     exp.Dot: ("this",),  # the database of a stored function
 }
 #: The meta key for the spelling that an identifier had before it was folded.
-_WRITTEN = "written_name"
+_WRITTEN = MetaKey[str]("written_name")
 
 
 def fold_names(tree: Node, catalog: Catalog) -> Node:
@@ -27,14 +28,14 @@ def fold_names(tree: Node, catalog: Catalog) -> Node:
         for argument in _NAME_ARGUMENTS.get(type(node), ()):
             name = node.args.get(argument)
             if isinstance(name, exp.Identifier) and (folded := lower_name(name.this)) != name.this:
-                name.meta[_WRITTEN] = name.this
+                _WRITTEN.set(name, name.this)
                 name.set("this", folded)
-    if alias := tree.meta.get("row_alias"):
-        tree.meta["row_alias"] = lower_name(alias)
+    if alias := ROW_ALIAS.get(tree):
+        ROW_ALIAS.set(tree, lower_name(alias))
     return tree
 
 
 def get_written_alias(table: Node) -> str:
     """Return the alias or name of a table in FROM as the client spelled it, or '' if folding has not changed it."""
     name = (table.args.get("alias") or table).this
-    return str(name.meta.get(_WRITTEN, "")) if isinstance(name, exp.Identifier) else ""
+    return str(_WRITTEN.get(name, "")) if isinstance(name, exp.Identifier) else ""

@@ -6,10 +6,12 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 
 #: Keys in a node's meta: a block's hint comment; on a block's first table, that its joins keep the written order.
-COMMENT, FIXED_ORDER = "hint_comment", "fixed_order"
+COMMENT = MetaKey[str]("hint_comment")
+FIXED_ORDER = MetaKey[bool]("fixed_order")
 #: Hints beyond this offset in their comment are reported as a syntax error, which bounds the work on the event loop.
 MAX_COMMENT_CHARS = 4096
 #: What each hint, and its NO_ form, uses its indexes for. An empty purpose stands for the next three.

@@ -10,10 +10,12 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-_TARGETS = "program_targets"
-_TARGET_NAME = "target_name"
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, MetaKey
+
+_TARGETS = MetaKey[list[str]]("program_targets")
+_TARGET_NAME = MetaKey[str]("target_name")
 #: A key in the meta of a variable in a select item: the positions of the items that INTO assigns to that variable.
-ASSIGNED_ITEMS = "assigned_items"
+ASSIGNED_ITEMS = MetaKey[list[int]]("assigned_items")
 
 
 def name_target_call(position: int) -> str:
@@ -22,21 +24,21 @@ def name_target_call(position: int) -> str:
 
 def mark_program_targets(query: exp.Expression, targets: Sequence[str]) -> None:
     """Record the `targets` of a stored program's query, and remove the calls around their reads."""
-    query.meta[_TARGETS] = [f"@{name[1:].strip('`')}" if name[0] == "@" else name for name in targets]
+    _TARGETS.set(query, [f"@{name[1:].strip('`')}" if name[0] == "@" else name for name in targets])
     names = {name_target_call(position): name for position, name in enumerate(targets)}
     for call in list(query.find_all(exp.Anonymous)):
         if call.name in names and call.expressions:
-            call.replace(call.expressions[0]).meta[_TARGET_NAME] = names[call.name]
+            _TARGET_NAME.set(call.replace(call.expressions[0]), names[call.name])
 
 
 def list_targets(query: exp.Expression) -> list[str]:
     """Return the lower-case names of the variables of INTO. That of a user variable starts with @."""
-    return query.meta.get(_TARGETS) or [f"@{name}" for name in query.meta.get("into") or ()]
+    return _TARGETS.get(query) or [f"@{name}" for name in INTO_NAMES.get(query) or ()]
 
 
 def find_target_name(node: exp.Expression) -> str | None:
     """Return the name that `node` would have in :func:`list_targets`, if it reads a variable."""
     if not isinstance(node, exp.Parameter):
-        return node.meta.get(_TARGET_NAME)
+        return _TARGET_NAME.get(node)
     is_assigned = isinstance(node.parent, exp.PropertyEQ) and node.arg_key == "this"
     return None if is_assigned else f"@{node.name.lower()}"

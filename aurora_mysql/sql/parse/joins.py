@@ -10,10 +10,11 @@ from collections.abc import Iterable, Iterator
 
 from sqlglot import exp
 
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.trees import list_nodes
 
 #: The meta key of a join in the flat list whose condition, in MySQL, can't see the tables before the last comma.
-FOLLOWS_COMMA = "follows_comma"
+FOLLOWS_COMMA = MetaKey[bool]("follows_comma")
 
 
 def is_comma(join: exp.Expression) -> bool:
@@ -91,7 +92,7 @@ def _nest_after_commas(owner: exp.Expression) -> None:
         else:
             joins += rest
             for join in rest:
-                join.meta[FOLLOWS_COMMA] = True
+                FOLLOWS_COMMA.set(join, True)
     owner.set("joins", joins)
 
 

@@ -18,6 +18,7 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
 from aurora_mysql.sql.parse.grammar.statements import build_tree, make_cursor, raise_syntax_error
 from aurora_mysql.sql.parse.joins import apply_join_precedence
+from aurora_mysql.sql.parse.meta_keys import IGNORES, INTO_NAMES, PARAM, REPLACES, ROW_ALIAS, ROW_COLUMNS, MetaKey
 from aurora_mysql.sql.parse.quoted_keywords import try_parse_stored
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
@@ -34,9 +35,9 @@ from aurora_mysql.util.recursion_limit import stack_overrun_error
 _DIGEST_BATCH = 10_000
 
 #: The meta key of an ``IN`` whose values are one list parameter. It holds the parameter's index.
-LIST_PARAM = "listed"
+LIST_PARAM = MetaKey[int]("listed")
 #: The meta key of an ``IN`` whose rows are one row of list parameters.
-ROW_LIST_PARAMS = "listed_rows"
+ROW_LIST_PARAMS = MetaKey[bool]("listed_rows")
 
 #: The argument that holds a list parameter's digest. Without it, lists with the same first value would compare equal.
 _LIST_DIGEST = "all_values"
@@ -76,7 +77,7 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
 
     A parameter is pinned if the tree is valid only for its current value, as for a type's length or an alias.
 
-    Every literal node has its real text, and its parameter's index in ``meta["param"]``.
+    Every literal node has its real text, and its parameter's index as `PARAM`.
     """
     if len(fingerprint.tokens) > MAX_TOKENS:
         raise too_many_tokens()
@@ -87,11 +88,11 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
         value = fingerprint.params[index]
         if (variable := try_decode_variable(fingerprint.kinds[index])) is not None:
             literals[position] = exp.Literal.number(variable[0])
-            literals[position].meta[VARIABLE_PARAMETER] = index, variable[1]
+            VARIABLE_PARAMETER.set(literals[position], (index, variable[1]))
             continue
         is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index] in ("*s", "*m")
         literals[position] = literal = exp.Literal(this=literal_text(value), is_string=is_string)
-        literal.meta["param"] = index
+        PARAM.set(literal, index)
         if isinstance(value, tuple):
             literal.args[_LIST_DIGEST] = _digest(value)
             lists.append(literal)
@@ -126,16 +127,18 @@ def _move_into_to_meta(tree: exp.Expression, query: exp.Expression, targets: lis
     """Replace the ``INTO @a, @b`` of `query` with a list of names in the root's meta."""
     if isinstance(tree, exp.Query | exp.Values) and all(isinstance(target, exp.Parameter) for target in targets):
         query.set("into", None)
-        tree.meta["into"] = [target.name.lower() for target in targets]
+        INTO_NAMES.set(tree, [target.name.lower() for target in targets])
 
 
 def _annotate(tree: exp.Expression, fingerprint: Fingerprint) -> None:
     """Store in the root's meta what the fingerprint has removed from the tokens."""
-    for flag in fingerprint.flags:
-        tree.meta[flag.lower()] = True
+    if "REPLACE" in fingerprint.flags:
+        REPLACES.set(tree, True)
+    if "IGNORE" in fingerprint.flags:
+        IGNORES.set(tree, True)
     if fingerprint.row_alias:
-        tree.meta["row_alias"] = fingerprint.row_alias
-        tree.meta["row_columns"] = fingerprint.row_columns
+        ROW_ALIAS.set(tree, fingerprint.row_alias)
+        ROW_COLUMNS.set(tree, fingerprint.row_columns)
 
 
 def _accept_list(node: exp.Expr) -> bool:
@@ -147,10 +150,10 @@ def _accept_list(node: exp.Expr) -> bool:
     ):
         return True
     if isinstance(parent, exp.Tuple) and isinstance(parent.parent, exp.In):
-        parent.parent.meta[ROW_LIST_PARAMS] = True
+        ROW_LIST_PARAMS.set(parent.parent, True)
         return True
     if isinstance(parent, exp.In):
-        parent.meta[LIST_PARAM] = node.meta["param"]
+        LIST_PARAM.set(parent, PARAM.read(node))
     return isinstance(parent, exp.In) or (
         isinstance(parent, exp.Anonymous) and parent.this in (CASE_OF_LIST, EACH, ANY_OF)
     )
@@ -194,7 +197,7 @@ def substitute_literals(node: exp.Expression, values: Sequence[Value]) -> exp.Ex
     """Return a copy of `node` with `values` in place of its extracted literals. A long list is left as it is."""
     copy = node.copy()
     for inner in copy.walk():
-        index = inner.meta.get("param")
+        index = PARAM.get(inner)
         if index is not None and not isinstance(values[index], tuple):
             inner.args["this"] = literal_text(values[index])
     return copy

@@ -13,12 +13,13 @@ from sqlglot import exp
 
 from aurora_mysql.core._native import unpack_units
 from aurora_mysql.errors import StalePlanError, unsupported
+from aurora_mysql.sql.parse.meta_keys import PARAM, MetaKey
 from aurora_mysql.sql.result import Value
 
 #: The meta key of the root that has its `Sample`.
-SAMPLE = "sample"
+SAMPLE = MetaKey["Sample"]("sample")
 #: The meta key of an IN, a CASE or a SELECT that has its `Repetition`, and of the literals within that.
-REPETITION = "repetition"
+REPETITION = MetaKey["Repetition"]("repetition")
 
 
 class Repetition(NamedTuple):
@@ -92,13 +93,13 @@ def _list_units(node: exp.Expression) -> Sequence[exp.Expression]:
 
 def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Expression]) -> None:
     """Mark the nodes of a sample. Raises 1235 if the parser has read a repetition differently than the core."""
-    tree.meta[SAMPLE] = sample
+    SAMPLE.set(tree, sample)
     for repetition in sample.repetitions:
         is_known = repetition.start < len(literals)
         node = literals[repetition.start].find_ancestor(exp.In, exp.Case, exp.Select) if is_known else None
         units = () if node is None else _list_units(node)
-        found = [sorted(part.meta["param"] for part in unit.walk() if "param" in part.meta) for unit in units]
+        found = [sorted(PARAM.read(part) for part in unit.walk() if PARAM.is_on(part)) for unit in units]
         if node is None or found != list(map(list, repetition.forms)):
             raise unsupported("folding this list")
         for marked in (node, *(literals[at] for at in repetition.literals)):
-            marked.meta[REPETITION] = repetition
+            REPETITION.set(marked, repetition)

@@ -9,6 +9,8 @@ from collections.abc import Collection
 
 from sqlglot import exp
 
+from aurora_mysql.sql.parse.meta_keys import PARAM
+
 #: Outside parsing and binding, a node is only passed on.
 Node = exp.Expression
 
@@ -53,7 +55,7 @@ def link_tree(root: Node) -> None:
 def detach_node(node: Node, pinned: Collection[int]) -> None:
     """Make a node of a cached plan keep neither its statement's tree nor a literal that is not `pinned`."""
     node.parent = None
-    if (index := node.meta.get("param")) is not None and index not in pinned:
+    if (index := PARAM.get(node)) is not None and index not in pinned:
         node.args["this"] = ""
 
 

@@ -13,13 +13,14 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.ddl.printer import type_text
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _PREFIX = "_AS_"
 #: A compiled statement has ``_VARIABLE(?b...)``. No client can write a literal of that kind, which encodes the type.
 VARIABLE_CALL, _VARIABLE_KIND = "_VARIABLE", "b"
 #: A key in the meta of that literal's node: the index of the parameter, and its type.
-VARIABLE_PARAMETER = "variable_parameter"
+VARIABLE_PARAMETER = MetaKey[tuple[int, ColumnType]]("variable_parameter")
 #: No column can be declared larger, but a client could write the call directly.
 _MAX_LENGTH, _MAX_VARYING_LENGTH, _MAX_DECIMALS = 255, 65_535, 30
 

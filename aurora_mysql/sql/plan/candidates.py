@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from operator import itemgetter
 
-from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop, Loops
 from aurora_mysql.sql.plan.searches import Search
 

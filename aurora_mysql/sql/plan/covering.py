@@ -10,10 +10,11 @@ from collections.abc import Iterable
 from typing import Literal
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
-from aurora_mysql.core.programs import opcodes
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Constant, Expr, Parameter, SuppliedValue
+from aurora_mysql.sql.bound_tree.predicates import Comparison, Not
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import Source
 from aurora_mysql.sql.plan.dependencies import Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, find_column, reads_ungrouped
 from aurora_mysql.sql.plan.searches import Search
@@ -27,11 +28,11 @@ def reads_entries(search: Search) -> bool:
     return len(search.scans) == 1 and not search.inverted and not (search.index.number == 0 and search.has_unique_keys)
 
 
-def _find_null_tested(test: Expr, merged: Merged) -> tuple[tree.Source, int] | None:
+def _find_null_tested(test: Expr, merged: Merged) -> tuple[Source, int] | None:
     """Return the column of a test `IS NULL`."""
     test = resolve(test, merged)
-    if isinstance(test, tree.Comparison) and test.operator == "<=>" and test.operands[1].type.kind == "null":
-        return find_column(test.operands[0], merged)
+    if isinstance(test, Comparison) and test.operator == "<=>" and test.args[1].type.kind == "null":
+        return find_column(test.args[0], merged)
     return None
 
 
@@ -47,8 +48,7 @@ def list_null_rejections(loop: Loop, search: Search, merged: Merged) -> list[Exp
     following = search.index.positions[len(search.only_range.prefix) :] if search.only_range else ()
 
     def rejects(test: Expr) -> bool:
-        is_negation = isinstance(test, tree.Call) and test.opcode == opcodes.Logic.NOT
-        return is_negation and _find_null_tested(test.operands[0], merged) == (loop.source, following[0])
+        return isinstance(test, Not) and _find_null_tested(test.args[0], merged) == (loop.source, following[0])
 
     return [one for one in loop.conditions if following and rejects(resolve(one, merged))]
 
@@ -94,9 +94,9 @@ def only_counts(select: Select, plan: BlockPlan) -> bool:
     def is_uniform(value: Expr) -> bool:
         if isinstance(value, ColumnRef):
             return value.source is loops[-1].source and not search.table.columns[value.position].nullable
-        return isinstance(value, tree.Constant | tree.Parameter)
+        return isinstance(value, Constant | Parameter) or (isinstance(value, SuppliedValue) and not value.is_appended)
 
-    if any(one.function != "count" or one.distinct for one in groups.aggregates):
+    if any(one.operation != "count" or one.is_distinct for one in groups.aggregates):
         return False
-    values = [resolve(one.operands[0], plan.merged) for one in groups.aggregates]
+    values = [resolve(one.args[0], plan.merged) for one in groups.aggregates if one.args]
     return all(map(is_uniform, values)) and not reads_ungrouped(select)

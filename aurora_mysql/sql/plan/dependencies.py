@@ -2,11 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from aurora_mysql.sql.bound_tree import query_tree, tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, SuppliedSource
-from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Block, ColumnRef, Expr, OrderTerm, Query, Source
+from aurora_mysql.sql.bound_tree.calls import BoundStoredCall, Invocation
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, ColumnRef, Expr, Unsupported
+from aurora_mysql.sql.bound_tree.groups import Block, BlockValue, GroupKey, OrderTerm
+from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
+from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListValues, MixedIn, RepeatedCall
+from aurora_mysql.sql.bound_tree.queries import Recursion, RepeatedQuery, Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
+from aurora_mysql.sql.bound_tree.sources import (
+    CurrentRow,
+    DerivedSource,
+    SuppliedSource,
+    list_join_conditions,
+    list_sources,
+)
+from aurora_mysql.sql.bound_tree.subqueries import QueryComparison, RowItem, Scalar, Subquery
 
 #: A column, or a value that the groups or windows of a block compute.
 Input = tuple[Source | Block, int]
@@ -19,6 +32,9 @@ STATE: Input = (Block(), 0)
 Merged = Mapping[Source, Select]
 
 _NONE: Inputs = frozenset()
+#: These functions are declared volatile, but have one value within an execution.
+_STEADY_FUNCTIONS = ("sysdate", "benchmark")
+_DUCKDB_NODES = frozenset((Unsupported, ListCase, ListIn, ListValues, MixedIn, RepeatedCall))
 
 
 class Dependencies:
@@ -27,7 +43,7 @@ class Dependencies:
     def __init__(self, replaced: Mapping[Expr, ColumnRef] | None = None) -> None:
         self.replaced = replaced or {}
         #: The subqueries that count as constants although they have effects, and so must run only once.
-        self.run_once: set[Expr] = set()
+        self.run_once: set[Query] = set()
         self._known: dict[Expr | Query, Inputs] = {node: self._of_expr(one) for node, one in self.replaced.items()}
 
     def find(self, node: Expr | Query) -> Inputs:
@@ -50,8 +66,8 @@ class Dependencies:
         pending, seen = [node] if VOLATILE in self.find(node) else [], {node}
         while pending:
             part = pending.pop()
-            is_builtin = isinstance(part, tree.PythonCall) and part.is_volatile and part.function.stored is None
-            if is_builtin or isinstance(part, tree.Random | tree.Unsupported) or STATE in self.find(part):
+            is_builtin = isinstance(part, Invocation) and is_volatile(part) and not isinstance(part, BoundStoredCall)
+            if is_builtin or (isinstance(part, Expr) and _is_opaque(part)) or STATE in self.find(part):
                 return True
             parts = {one for one in list_parts(part) if one not in seen and VOLATILE in self.find(one)}
             pending += parts
@@ -65,30 +81,37 @@ class Dependencies:
     def _of_expr(self, expr: Expr) -> Inputs:
         if isinstance(expr, ColumnRef):
             return frozenset(((expr.source, expr.position),))
-        if isinstance(expr, (tree.Constant, tree.Parameter)):
+        if isinstance(expr, BoundLiteral):
             return _NONE
-        inputs = self.find_all(list_parts(expr))
-        if isinstance(expr, tree.Subquery) and self.is_constant_with_effects(expr.query):
-            if isinstance(expr.query, Select) and expr.query.sources is None:
-                return inputs  # MySQL replaces it with its item
-            self.run_once.add(expr)
-            return _NONE
-        if isinstance(expr, tree.Aggregate | tree.WindowCall | tree.RollupKey):
-            return inputs | {(expr.block, 0)}
-        if isinstance(expr, tree.PythonCall) and (expr.is_stateful or expr.is_volatile):
+        if expr.keeps_value:
+            return self.find(expr.args[0])
+        if isinstance(expr, Subquery):
+            inputs = _NONE.union(*map(self.find, expr.args), *map(self._of_subquery, _list_queries(expr)))
+        elif isinstance(expr, BlockValue):
+            return self.find_all(list_parts(expr)) | {(expr.block, 0)}
+        else:
+            inputs = _NONE.union(*map(self.find, expr.args))
+        if isinstance(expr, Invocation) and (expr.is_stateful or is_volatile(expr)):
             return inputs | {VOLATILE, STATE} if expr.is_stateful else inputs | {VOLATILE}
-        return inputs | {VOLATILE} if isinstance(expr, tree.Random | tree.Unsupported) else inputs
+        return inputs | {VOLATILE} if _is_opaque(expr) else inputs
+
+    def _of_subquery(self, query: Query) -> Inputs:
+        # MySQL replaces a subquery without tables with its item.
+        if not self.is_constant_with_effects(query) or (isinstance(query, Select) and query.sources is None):
+            return self.find(query)
+        self.run_once.add(query)
+        return _NONE
 
     def _of_query(self, query: Query) -> Inputs:
         inputs = self.find_all(list_parts(query))
-        if isinstance(query, query_tree.Recursion):
-            return frozenset(one for one in inputs if one[0] is not query.row)
+        if isinstance(query, Recursion):
+            return frozenset(one for one in inputs if one[0] not in query.rows)
         if not isinstance(query, Select):
             return inputs
-        sources = list(query_tree.list_sources(query.sources))
-        own = {query.block, *(source for source in sources if not isinstance(source, query_tree.CurrentRow))}
+        sources = list_sources(query.sources)
+        own = {query.block, *(source for source in sources if not isinstance(source, CurrentRow))}
         outer = {one for one in inputs if one[0] not in own}
-        outer |= {(one, 0) for one in sources if isinstance(one, query_tree.CurrentRow)}
+        outer |= {(one, 0) for one in sources if isinstance(one, CurrentRow)}
         if any(isinstance(source, SuppliedSource) and source.is_stateful for source in sources):
             outer |= {VOLATILE, STATE}
         return frozenset(outer)
@@ -97,32 +120,45 @@ class Dependencies:
 def list_parts(node: Expr | Query) -> Iterable[Expr | Query]:
     """Return the nodes that `node` evaluates."""
     if isinstance(node, Expr):
-        if isinstance(node, tree.Aggregate | tree.WindowCall):
-            return _list_arguments(node)
-        return (node.query,) if isinstance(node, tree.Subquery) else node.operands
+        if isinstance(node, Subquery):
+            return *node.args, *_list_queries(node)
+        return () if isinstance(node, GroupKey) and not node.keeps_value else node.args
     if isinstance(node, Select):
-        sources = list(query_tree.list_sources(node.sources))
+        sources = list_sources(node.sources)
         return [
             *(source.query for source in sources if isinstance(source, DerivedSource)),
             *(value for source in sources if isinstance(source, SuppliedSource) for value in source.arguments),
-            *query_tree.list_join_conditions(node.sources),
+            *list_join_conditions(node.sources),
             *node.where,
             *node.list_later_expressions(),
         ]
-    if isinstance(node, query_tree.RepeatedQuery):
+    if isinstance(node, RepeatedQuery):
         return (node.branch,)
-    if isinstance(node, query_tree.Recursion):
+    if isinstance(node, Recursion):
         return node.seed, *node.steps
-    return node.branches if isinstance(node, query_tree.SetOperation) else ()
+    return node.branches if isinstance(node, SetOperation) else ()
 
 
-def _list_arguments(expr: Expr) -> Iterator[Expr]:
-    yield from expr.operands
-    if isinstance(expr, tree.Aggregate):
-        yield from (*expr.distinct, *(term.key for term in expr.order))
-    elif isinstance(expr, tree.WindowCall):
-        yield from (*expr.partition, *(term.key for term in expr.order))
-        yield from (part for part in (*expr.frame, expr.aggregate) if isinstance(part, Expr))
+def _list_queries(expr: Subquery) -> Sequence[Query]:
+    if isinstance(expr, QueryComparison) and expr.searches:
+        return expr.searches
+    return (expr.item if isinstance(expr, RowItem) else expr.query,)
+
+
+def is_volatile(call: Invocation) -> bool:
+    return call.is_volatile and call.operation not in _STEADY_FUNCTIONS
+
+
+def _is_opaque(expr: Expr) -> bool:
+    """Return True if only DuckDB computes the node, within the whole query. It then counts as volatile."""
+    kind = type(expr)
+    if kind in _DUCKDB_NODES or expr.operation == "default" or (kind is Expr and expr.operation == "column"):
+        return True
+    if isinstance(expr, Subquery):
+        return (
+            not expr.searches if isinstance(expr, QueryComparison) else isinstance(expr, Scalar) and expr.allows_several
+        )
+    return isinstance(expr, BoundMatch) and not expr.lookups
 
 
 def _define(select: Select, position: int) -> Iterable[Expr]:
@@ -134,8 +170,8 @@ def _define(select: Select, position: int) -> Iterable[Expr]:
 def resolve(expr: Expr, merged: Merged) -> Expr:
     """Return the expression that `expr` only gives another name or type."""
     while True:
-        if isinstance(expr, tree.Relabel):
-            expr = expr.operands[0]
+        if expr.keeps_value:
+            expr = expr.args[0]
         elif isinstance(expr, ColumnRef) and expr.source in merged and expr.position != ROW_NUMBER:
             expr = merged[expr.source].items[expr.position]
         else:

@@ -9,13 +9,23 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.plan.covering import list_implied, reads_entries
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, expand_order
 from aurora_mysql.sql.plan.indexes import describe_indexes, has_stored_order
-from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops, covers, find_column, find_key_column, reads_ungrouped
+from aurora_mysql.sql.plan.joins import (
+    BlockPlan,
+    Loop,
+    Loops,
+    covers,
+    find_column,
+    find_extreme,
+    find_key_column,
+    reads_ungrouped,
+)
 from aurora_mysql.sql.plan.searches import Range, Search
 
 #: This position marks a value that is not a column of the table, so that it matches no index.
@@ -74,7 +84,7 @@ def _find_needs(select: Select, source: TableSource, dependencies: Dependencies,
     if VOLATILE in dependencies.find_all(select.list_later_expressions(), merged):
         return None
 
-    def get_position(column: tuple[tree.Source, int] | None) -> int:
+    def get_position(column: tuple[Source, int] | None) -> int:
         return column[1] if column is not None and column[0] is source else _NO_COLUMN
 
     def locate(keys: Sequence[Expr]) -> set[int]:
@@ -86,9 +96,11 @@ def _find_needs(select: Select, source: TableSource, dependencies: Dependencies,
     order = [
         (get_position(find_column(it.value, merged)), it.descends) for it in expand_order(select.input_order, merged)
     ]
-    distinct = locate([key for one in aggregates for key in one.distinct])
-    extremes = locate([one.order[0].key for one in aggregates if one.function == "first"])
-    if not all(one.function == "first" or (one.distinct and one.function in ("count", "sum")) for one in aggregates):
+    extreme_terms = list(filter(None, map(find_extreme, aggregates)))
+    deduplicated = [one for one in aggregates if one.is_distinct and one.operation in ("count", "sum", "avg")]
+    distinct = locate([key for one in deduplicated for key in one.keys])
+    extremes = locate([term.key for term in extreme_terms])
+    if len(extreme_terms) + len(deduplicated) < len(aggregates):
         aggregated = {at for owner, at in dependencies.find_all(aggregates, merged) if owner is source}
         return _Needs(keys, set(), set(), aggregated, order)
     # Equal texts may be spelled differently, and the zero of a float has two signs.

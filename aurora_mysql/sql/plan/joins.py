@@ -10,10 +10,15 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
-from aurora_mysql.core.programs import opcodes
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource, list_sources
-from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
+from aurora_mysql.sql.bound_tree.conversions import CollationKey
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, make_constant
+from aurora_mysql.sql.bound_tree.groups import BlockValue, BoundAggregate, BoundWindow, OrderTerm
+from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null, negate
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
+from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, SuppliedSource, TableSource, list_sources
+from aurora_mysql.sql.bound_tree.subqueries import InQuery, Scalar, Subquery
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.merging import Flattener, Nest
 from aurora_mysql.sql.plan.pushdown import push_conditions
@@ -152,15 +157,15 @@ class BlockPlan:
 def find_column(expr: Expr, merged: Merged) -> tuple[Source, int] | None:
     """Return the column by which `expr` sorts, if it is just a column."""
     expr = resolve(expr, merged)
-    if isinstance(expr, tree.LocalTime):
-        expr = resolve(expr.operands[0], merged)
+    if isinstance(expr, LocalTime):
+        expr = resolve(expr.args[0], merged)
     return (expr.source, expr.position) if isinstance(expr, ColumnRef) else None
 
 
 def find_key_column(key: Expr, merged: Merged) -> tuple[Source, int] | None:
     """Return the column of a table whose index compares values as a sort key or an equality key does."""
-    collation = key.collation if isinstance(key, tree.CollationKey) else None
-    column = find_column(key.operands[0] if collation else key, merged)
+    collation = key.collation if isinstance(key, CollationKey) else None
+    column = find_column(key.args[0] if collation else key, merged)
     if column is None or not isinstance(column[0], TableSource):
         return None
     return (
@@ -230,31 +235,36 @@ class AccessPlanner:
         if self.compiled is not None:
             self.compiled.plans.append((plan, label))
 
-    def plan_extremes(self, select: Select) -> list[tree.Scalar] | None:
+    def plan_extremes(self, select: Select) -> list[Scalar] | None:
         """Return subqueries that read each MIN and MAX from an end of an index, if there are no other aggregates."""
         groups = select.groups
         if groups is None or groups.keys or not groups.aggregates or not isinstance(select.sources, TableSource):
             return None
-        if VOLATILE in self.dependencies.find_all(select.where):
+        if select.sources.partitions is not None or VOLATILE in self.dependencies.find_all(select.where):
             return None
         extremes = []
         for aggregate in groups.aggregates:
-            (value,) = aggregate.operands
-            if aggregate.function != "first" or find_key_column(aggregate.order[0].key, {}) is None:
+            if (term := find_extreme(aggregate)) is None or find_key_column(term.key, {}) is None:
                 return None
-            is_null = tree.Comparison(types.BOOL, (value, tree.Constant(types.NULL, value=None)), operator="<=>")
-            where = (*select.where, tree.Call(types.BOOL, (is_null,), opcode=opcodes.Logic.NOT))
-            one = tree.Constant(types.INT, value=1)
-            first = Select(sources=select.sources, where=where, items=(value,), order=aggregate.order, limit=one)
+            value = term.value
+            where = (*select.where, negate(is_null(value)))
+            first = Select(sources=select.sources, where=where, items=(value,), order=(term,), limit=make_constant(1))
             if not self.plan(first).count_sorted(first.order):
                 return None
-            extreme, (term,) = tree.Scalar(value.type, query=first), aggregate.order
-            if term.descends and isinstance(term.key, tree.CollationKey):
+            extreme = Scalar(value.type, query=first)
+            if term.descends and isinstance(term.key, CollationKey):
                 # Of several equal strings, MAX returns the first.
-                is_last = tree.Comparison(types.BOOL, (value, extreme), operator=">=", collation=term.key.collation)
+                is_last = Comparison(types.BOOL, (value, extreme), operator=">=", collation=term.key.collation)
                 first = replace(first, where=(is_last, *where), order=(term._replace(descends=False),))
-            extremes.append(tree.Scalar(value.type, query=first))
+            extremes.append(Scalar(value.type, query=first))
         return None if reads_ungrouped(select) else extremes
+
+
+def find_extreme(aggregate: BoundAggregate | BoundWindow) -> OrderTerm | None:
+    """Return the order whose first value MIN or MAX returns, or None for another aggregate."""
+    if aggregate.operation not in ("min", "max"):
+        return None
+    return OrderTerm(aggregate.args[0], aggregate.keys[0], aggregate.operation == "max")
 
 
 def reads_ungrouped(select: Select, keys: Sequence[OrderTerm] = ()) -> bool:
@@ -264,9 +274,9 @@ def reads_ungrouped(select: Select, keys: Sequence[OrderTerm] = ()) -> bool:
     def reads(expr: Expr) -> bool:
         if isinstance(expr, ColumnRef):
             return expr.source in sources and (expr.source, expr.position) not in columns
-        if isinstance(expr, tree.Subquery | tree.WindowCall):
+        if isinstance(expr, Subquery | BoundWindow):
             return True
-        return not isinstance(expr, tree.Aggregate) and any(map(reads, expr.operands))
+        return (expr.keeps_value or not isinstance(expr, BlockValue)) and any(map(reads, expr.args))
 
     return any(map(reads, replace(select, input_order=()).list_later_expressions()))
 
@@ -280,7 +290,7 @@ def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTe
     order, source = select.order, select.sources
     while not order and isinstance(source, DerivedSource) and source in merged:
         order, source = merged[source].order, merged[source].sources
-    is_limited = select.limit is not None and not select.counts_all_rows
+    is_limited = select.stopping_limit is not None
     return order or select.distinct, WantedOrder(is_limited=is_limited, for_groups=bool(select.distinct))
 
 
@@ -345,7 +355,7 @@ class _LoopOrderer:
         """Return False for a volatile condition, which MySQL tests last, unless a search may have evaluated it."""
         if self._is_known(condition, pending):
             return True
-        is_join = isinstance(condition, tree.InQuery) or len(self._find_owners(condition) - {VOLATILE[0]}) > 1
+        is_join = isinstance(condition, InQuery) or len(self._find_owners(condition) - {VOLATILE[0]}) > 1
         return is_join and self._is_searchable(condition, pending)
 
     def _take_ready(self, untested: list[Expr], pending: Collection[Source], *, is_last: bool) -> list[Expr]:
@@ -405,15 +415,15 @@ class _LoopOrderer:
 
     def _list_implied(self, conditions: Sequence[Expr]) -> list[Expr]:
         """Conclude `a = 1` from `a = b AND b = 1`. The conclusions are searched for, but never tested."""
-        equalities = [one for one in conditions if isinstance(one, tree.Comparison) and one.operator == "="]
+        equalities = [one for one in conditions if isinstance(one, Comparison) and one.operator == "="]
         if not 1 < len(equalities) <= _MAX_EQUALITIES:
             return []
-        sides = [(one, pair) for one in equalities for pair in (one.operands, one.operands[::-1])]
+        sides = [(one, pair) for one in equalities for pair in (one.args, one.args[::-1])]
         given = [
             (one, find_column(pair[0], self._merged), pair[1]) for one, pair in sides if not self._find_owners(pair[1])
         ]
         return [
-            replace(link, operands=(other, value))
+            Comparison(link.type, (other, value), operator="=", collation=link.collation)
             for link, (other, shared) in sides
             for one, column, value in given
             if column is not None and one is not link and one.collation == link.collation

@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, SetOperation, list_sources
-from aurora_mysql.sql.bound_tree.tree import Query, TableSource
+from aurora_mysql.sql.bound_tree.queries import Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource, list_sources
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,7 @@ class LockRules:
         own = {source: self.by_alias.get(alias.lower(), self.own) for source, alias in _list_own_tables(query)}
         if self.first_derived is not None:
             assert isinstance(query, Select)
-            first = next(iter(list_sources(query.sources)))
+            first = list_sources(query.sources)[0]
             assert isinstance(first, DerivedSource)
             own |= self.first_derived.assign(first.query, [source for source, _ in _list_own_tables(first.query)])
         return {source: Lock() if source.table.temporary else own.get(source, self.inner) for source in sources}

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, list_sources
-from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Source, TableSource
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, make_constant
+from aurora_mysql.sql.bound_tree.operators import Case
+from aurora_mysql.sql.bound_tree.predicates import Comparison, InList, PrefixMatch, is_null
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import DerivedSource, Join, TableSource, list_sources
 from aurora_mysql.sql.plan.dependencies import Dependencies, resolve
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.restrictions import split_conjuncts
@@ -72,6 +75,8 @@ class Flattener:
         else:
             self.roots[node] = root or node
             nest.members.append(node)
+            if isinstance(node, TableSource) and node.partitions is not None:
+                nest.conditions += split_conjuncts(node.partitions)
 
     def _list_named(self, node: Join | Source | None, alias: str | None) -> Iterator[Source]:
         """Yield the table with an alias, or with None all tables. A merged table stands for those of its query."""
@@ -106,10 +111,10 @@ class Flattener:
         """Return the tables that have a column which must not be NULL."""
         operands: list[Expr] = []
         for condition in conditions:
-            if isinstance(condition, tree.Comparison) and condition.operator != "<=>":
-                operands += condition.operands
-            elif isinstance(condition, tree.InList | tree.PrefixMatch):
-                operands.append(condition.operands[0])
+            if isinstance(condition, Comparison) and condition.operator != "<=>":
+                operands += condition.args
+            elif isinstance(condition, InList | PrefixMatch):
+                operands.append(condition.args[0])
         return {one.source for operand in operands if isinstance(one := resolve(operand, self.merged), ColumnRef)}
 
 
@@ -130,14 +135,14 @@ def _guard_items(query: Select) -> Select | None:
         first = first.left
     if not isinstance(first, TableSource):
         return None
-    position, null = first.table.key_positions[0], tree.Constant(types.NULL, value=None)
+    position, null = first.table.key_positions[0], make_constant(None)
     key = ColumnRef(types.from_column_type(first.table.columns[position].type), source=first, position=position)
-    is_absent = tree.Comparison(types.BOOL, (key, null), operator="<=>")
-    items = (item if _is_stored_column(item) else tree.Case(item.type, (is_absent, null, item)) for item in query.items)
+    is_absent = is_null(key)
+    items = (item if _is_stored_column(item) else Case(item.type, (is_absent, null, item)) for item in query.items)
     return replace(query, items=tuple(items))
 
 
 def _is_stored_column(item: Expr) -> bool:
-    while isinstance(item, tree.Relabel | tree.LocalTime):
-        item = item.operands[0]
+    while item.keeps_value or isinstance(item, LocalTime):
+        item = item.args[0]
     return isinstance(item, ColumnRef)

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.analysis import is_same_value
+from aurora_mysql.sql.bound_tree.calls import Invocation
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, RepeatedParameter, strip_labels
+from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, RepeatedOr
 from aurora_mysql.sql.parse.samples import Repetition
-from aurora_mysql.sql.plan.dependencies import Dependencies, resolve
+from aurora_mysql.sql.plan.dependencies import Dependencies, is_volatile
 
 
 class KeyPart(NamedTuple):
@@ -24,18 +26,16 @@ class RepeatedKeys(NamedTuple):
     parts: tuple[KeyPart, ...]
 
 
-def list_tests(condition: tree.InList | tree.RepeatedOr) -> Sequence[Expr]:
+def list_tests(condition: InList | RepeatedOr) -> Sequence[Expr]:
     """Return the condition of each form."""
-    if isinstance(condition, tree.RepeatedOr):
-        return condition.operands
-    subject, *items = condition.operands
-    return [
-        tree.Comparison(condition.type, (subject, one), operator="=", collation=condition.collation) for one in items
-    ]
+    if isinstance(condition, RepeatedOr):
+        return condition.args
+    subject, *items = condition.args
+    return [Comparison(condition.type, (subject, one), operator="=", collation=condition.collation) for one in items]
 
 
 def find_repeated_keys(condition: Expr) -> RepeatedKeys | None:
-    if isinstance(condition, tree.InList | tree.RepeatedOr) and condition.repetition is not None:
+    if isinstance(condition, InList | RepeatedOr) and condition.repetition is not None:
         return match_keys(list_tests(condition), condition.repetition)
     return None
 
@@ -52,39 +52,33 @@ def match_parts(tests: Sequence[Expr]) -> tuple[KeyPart, ...] | None:
     if len(set(map(len, rows))) > 1:
         return None
     for column in zip(*rows, strict=True):
-        equalities = [one for one in column if isinstance(one, tree.Comparison) and one.operator == "="]
-        values = tuple(one.operands[1] for one in equalities)
+        equalities = [one for one in column if isinstance(one, Comparison) and one.operator == "="]
+        values = tuple(one.args[1] for one in equalities)
         # A comparison with NULL converts nothing, and is NULL for any subject.
-        typed = [one for one in equalities if one.operands[1].type.kind != "null"]
+        typed = [one for one in equalities if one.args[1].type.kind != "null"]
         if not typed or len(equalities) < len(column) or Dependencies().find_all(values):
             return None
-        subject, collation = typed[0].operands[0], typed[0].collation
-        if varies(subject) or not all(
-            one.collation == collation and _is_same(one.operands[0], subject) for one in typed
-        ):
+        subject, collation = typed[0].args[0], typed[0].collation
+        if varies(subject) or not all(one.collation == collation and _is_same(one.args[0], subject) for one in typed):
             return None
         parts.append(KeyPart(subject, values, collation))
     return tuple(parts)
 
 
 def _split(test: Expr) -> Iterator[Expr]:
-    test = resolve(test, {})
-    yield from (part for one in test.operands for part in _split(one)) if isinstance(test, tree.And) else (test,)
+    test = strip_labels(test)
+    yield from (part for one in test.args for part in _split(one)) if isinstance(test, And) else (test,)
 
 
 def varies(subject: Expr) -> bool:
     """Return True if the value may differ between the units."""
-    is_volatile = isinstance(subject, tree.PythonCall) and subject.is_volatile
-    return (
-        is_volatile or isinstance(subject, tree.RepeatedParameter | tree.Random) or any(map(varies, subject.operands))
-    )
+    if isinstance(subject, Invocation) and is_volatile(subject):
+        return True
+    return isinstance(subject, RepeatedParameter) or any(map(varies, subject.args))
 
 
 def _is_same(one: Expr, other: Expr) -> bool:
-    one, other = resolve(one, {}), resolve(other, {})
-    if isinstance(one, tree.ColumnRef) and isinstance(other, tree.ColumnRef):
+    one, other = strip_labels(one), strip_labels(other)
+    if isinstance(one, ColumnRef) and isinstance(other, ColumnRef):
         return (one.source, one.position) == (other.source, other.position)
-    if one is not other and isinstance(one, tree.Call) and isinstance(other, tree.Call):
-        is_alike = (one.opcode, len(one.operands)) == (other.opcode, len(other.operands))
-        return is_alike and all(map(_is_same, one.operands, other.operands))
-    return one is other
+    return is_same_value(one, other)

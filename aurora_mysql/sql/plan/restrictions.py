@@ -7,12 +7,25 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.core.programs import opcodes
-from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.core.programs.operands import ComparisonOperator
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query, TableSource
+from aurora_mysql.sql.bound_tree.calls import IndexLookup, Invocation
+from aurora_mysql.sql.bound_tree.conversions import Conversion, find_encoded_text
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, Unsupported, make_constant
+from aurora_mysql.sql.bound_tree.operators import Case
+from aurora_mysql.sql.bound_tree.predicates import (
+    And,
+    Comparison,
+    InList,
+    Not,
+    Or,
+    PatternPrefix,
+    PrefixMatch,
+    RepeatedOr,
+)
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.sources import TableSource
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
 from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, find_repeated_keys
@@ -33,7 +46,8 @@ _ROLES: dict[str, tuple[Role, Role]] = {
     ">": ("low", "high"),
     ">=": ("low", "high"),
 }
-_UTC_BOUNDS: dict[Role, Opcode] = {"low": opcodes.Date.EARLIEST_UTC, "high": opcodes.Date.LATEST_UTC}
+#: These operations return the first and the last instant that a local time may stand for.
+UTC_BOUNDS: dict[Role, str] = {"low": "earliest_utc", "high": "latest_utc"}
 
 
 @dataclass(slots=True)
@@ -53,7 +67,7 @@ class Restriction:
     query: Query | None = None
     list_index: int | None = None
     condition: Expr | None = None
-    lookup: tree.IndexLookup | None = None
+    lookup: IndexLookup | None = None
     #: It is one side of `<>`.
     is_inequality: bool = False
     #: Set if `values` are the forms of the key part with this number.
@@ -69,8 +83,8 @@ Alternative = list[Restriction]
 
 
 def split_conjuncts(condition: Expr) -> Iterator[Expr]:
-    if isinstance(condition, tree.And):
-        for operand in condition.operands:
+    if isinstance(condition, And):
+        for operand in condition.args:
             yield from split_conjuncts(operand)
     else:
         yield condition
@@ -86,13 +100,13 @@ def exclude_contradictions(table: Table, restrictions: Alternative) -> Alternati
     def guard(equality: Restriction) -> Restriction:
         (value,), collation = equality.values, table.columns[equality.position].type.collation
         tests = tuple(
-            tree.Comparison(types.BOOL, (value, *other.values), operator=_get_operator(other), collation=collation)
+            Comparison(types.BOOL, (value, *other.values), operator=_get_operator(other), collation=collation)
             for other in single
             if other is not equality and other.position == equality.position
             and other.values[0].type.kind == value.type.kind
         )  # fmt: skip
-        branches = tree.And(types.BOOL, tests), value, tree.Constant(types.NULL, value=None)
-        return replace(equality, values=(tree.Case(value.type, branches),), condition=None) if tests else equality
+        branches = And(types.BOOL, tests), value, make_constant(None)
+        return replace(equality, values=(Case(value.type, branches),), condition=None) if tests else equality
 
     return [guard(one) if one.is_one_value and one.role == "equal" else one for one in restrictions]
 
@@ -105,12 +119,23 @@ def _get_operator(restriction: Restriction) -> ComparisonOperator:
     return "="
 
 
-def _select_member(number: Expr, members: Sequence[Expr]) -> Expr:
+def _select_member(number: Expr, members: Sequence[str]) -> Expr:
     """Return the member of an ENUM that has a number, or else the empty string, whose number is 0."""
     branches = list[Expr]()
     for at, member in enumerate(members, 1):
-        branches += tree.Comparison(types.BOOL, (number, tree.Constant(types.INT, value=at)), operator="="), member
-    return tree.Case(members[0].type, (*branches, tree.Constant(members[0].type, value="")))
+        branches += Comparison(types.BOOL, (number, make_constant(at)), operator="="), make_constant(member)
+    return Case(types.STRING, (*branches, make_constant("")))
+
+
+def _make_prefix(like: PrefixMatch) -> Expr:
+    subject, pattern = like.args[:2]
+    if subject.type.kind == "binary":
+        return PatternPrefix(types.BINARY, (pattern,), escape=like.escape)
+    return PatternPrefix(types.STRING, (find_encoded_text(pattern) or pattern,), escape=like.escape)
+
+
+def _get_lookups(expr: Expr) -> Sequence[IndexLookup]:
+    return expr.lookups if isinstance(expr, Invocation) else ()
 
 
 class RestrictionFinder:
@@ -125,7 +150,7 @@ class RestrictionFinder:
         alternatives: list[Alternative] = [[]]
         for condition in conditions:
             resolved = resolve(condition, self._merged)
-            if not isinstance(resolved, tree.Or):
+            if not isinstance(resolved, Or):
                 common += self._restrict(resolved, condition)
                 continue
             options = self._list_options(resolved)
@@ -140,15 +165,15 @@ class RestrictionFinder:
         """
         for condition in conditions:
             match resolve(condition, self._merged):
-                case tree.Comparison(operator="<>", operands=(column, value), collation=collation):
+                case Comparison(operator="<>", args=(column, value), collation=collation):
                     for one in self._apply(Restriction(0, "equal", (value,), is_included=False), column, collation):
                         if one.values[0] is value and one.position not in self._source.table.key_positions:
                             yield [replace(one, role=role, is_inequality=True) for role in _ROLES["<"]]
-                case tree.Call(opcode=opcodes.Logic.NOT, operands=(test,)):
+                case Not(args=(test,)):
                     for one in self._restrict(resolve(test, self._merged), test):
                         if one.role == "null_safe" and one.values[0].type.kind == "null":
                             yield [Restriction(one.position, "low", is_included=False)]
-                case tree.Exists(query=Select(groups=None) as query):
+                case Exists(query=Select(groups=None) as query):
                     yield from ([one] for one in self._restrict_by_subquery(query))
 
     def _restrict_by_subquery(self, query: Select) -> Iterator[Restriction]:
@@ -156,14 +181,14 @@ class RestrictionFinder:
         tests = [part for condition in query.where for part in split_conjuncts(condition)]
         own = tuple(filter(self._is_known, tests))
         for test in tests:
-            if isinstance(test, tree.Comparison) and test.operator == "=":
-                for column, value in (test.operands, test.operands[::-1]):
+            if isinstance(test, Comparison) and test.operator == "=":
+                for column, value in (test.args, test.args[::-1]):
                     values = Select(sources=query.sources, where=own, items=(value,))
                     yield from self._apply(Restriction(0, "equal", query=values), column, test.collation)
 
-    def _list_options(self, condition: tree.Or) -> list[Alternative]:
+    def _list_options(self, condition: Or) -> list[Alternative]:
         options = []
-        for operand in condition.operands[: _MAX_ALTERNATIVES + 1]:
+        for operand in condition.args[: _MAX_ALTERNATIVES + 1]:
             common, alternatives = self.list_alternatives(list(split_conjuncts(operand)))
             options += [[replace(one, condition=None) for one in (*common, *more)] for more in alternatives or [[]]]
             if not options[-1]:
@@ -171,31 +196,30 @@ class RestrictionFinder:
         return options
 
     def _restrict(self, expr: Expr, condition: Expr) -> Iterator[Restriction]:
-        if isinstance(expr, tree.Comparison) and expr.operator in _ROLES:
-            left, right = expr.operands
+        if isinstance(expr, Comparison) and expr.operator in _ROLES:
+            left, right = expr.args
             for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
-                if role in ("equal", "low") and isinstance(resolve(column, self._merged), tree.Indexable):
+                if role in ("equal", "low") and _get_lookups(resolve(column, self._merged)):
                     # The comparison must reject the 0 of the rows that the index doesn't find.
-                    sides = value, tree.Constant(types.INT, value=0)
+                    sides = value, make_constant(0)
                     operator: ComparisonOperator = ">" if "=" in expr.operator else ">="
-                    yield from self._list_lookups(column, tree.Comparison(types.BOOL, sides, operator=operator))
+                    yield from self._list_lookups(column, Comparison(types.BOOL, sides, operator=operator))
                 template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
                 yield from self._apply(template, column, expr.collation)
-        elif isinstance(expr, tree.InList | tree.RepeatedOr) and expr.repetition is not None:
+        elif isinstance(expr, InList | RepeatedOr) and expr.repetition is not None:
             yield from self._restrict_repeated(expr, condition)
-        elif isinstance(expr, tree.InList):
-            template = Restriction(0, "equal", expr.operands[1:], list_index=expr.list_index, condition=condition)
-            yield from self._apply(template, expr.operands[0], expr.collation)
-        elif isinstance(expr, tree.InQuery):
+        elif isinstance(expr, InList):
+            template = Restriction(0, "equal", tuple(expr.args[1:]), list_index=expr.list_index, condition=condition)
+            yield from self._apply(template, expr.args[0], expr.collation)
+        elif isinstance(expr, InQuery):
             template = Restriction(0, "equal", query=expr.values, condition=condition)
             yield from self._apply(template, expr.subject, expr.collation)
-        elif isinstance(expr, tree.PrefixMatch):
-            prefix = tree.Call(expr.operands[1].type, expr.operands[1:], opcode=opcodes.String.LIKE_PREFIX)
-            yield from self._apply(Restriction(0, "prefix", (prefix,)), expr.operands[0], expr.collation)
+        elif isinstance(expr, PrefixMatch):
+            yield from self._apply(Restriction(0, "prefix", (_make_prefix(expr),)), expr.args[0], expr.collation)
         else:
             yield from self._list_lookups(expr)
 
-    def _restrict_repeated(self, expr: tree.InList | tree.RepeatedOr, condition: Expr) -> Iterator[Restriction]:
+    def _restrict_repeated(self, expr: InList | RepeatedOr, condition: Expr) -> Iterator[Restriction]:
         found: list[Restriction] = []
         if (keys := find_repeated_keys(expr)) is not None:
             for number, part in enumerate(keys.parts):
@@ -203,17 +227,17 @@ class RestrictionFinder:
                 template = Restriction(0, "equal", part.values, condition=whole, repeated=(keys, number))
                 found += self._apply(template, part.subject, part.collation)
         yield from found
-        if isinstance(expr, tree.RepeatedOr) and all(options := self._list_options(tree.Or(expr.type, expr.operands))):
+        if isinstance(expr, RepeatedOr) and all(options := self._list_options(Or(expr.type, expr.args))):
             # The whole statement can search further columns, and then locks fewer rows. If an index has them, these
             # values keep the sample from being compiled.
             missing = {one.position for option in options for one in option} - {one.position for one in found}
-            yield from (Restriction(at, "equal", (tree.Unsupported(types.NULL),) * 2) for at in sorted(missing))
+            yield from (Restriction(at, "equal", (Unsupported(types.NULL),) * 2) for at in sorted(missing))
 
     def _list_lookups(self, expr: Expr, *guard: Expr) -> Iterator[Restriction]:
         expr = resolve(expr, self._merged)
-        if isinstance(expr, tree.Cast) and expr.opcode == opcodes.Convert.BOOL:
-            expr = resolve(expr.operands[0], self._merged)
-        for lookup in expr.lookups if isinstance(expr, tree.Indexable) else ():
+        if isinstance(expr, Conversion) and expr.target == "condition":
+            expr = resolve(expr.args[0], self._merged)
+        for lookup in _get_lookups(expr):
             column, values = resolve(lookup.column, self._merged), (lookup.value, *guard)
             if isinstance(column, ColumnRef) and column.source is self._source and all(map(self._is_known, values)):
                 yield Restriction(_NO_COLUMN, "terms", values, lookup=lookup)
@@ -221,13 +245,15 @@ class RestrictionFinder:
     def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> Iterator[Restriction]:
         """Yield `template` for the column that `operand` reads, if an index compares its values in the same way."""
         local = resolve(operand, self._merged)
-        if isinstance(local, tree.Call) and local.opcode == opcodes.Convert.MEMBER_NUMBER:
-            column, *members = local.operands
-            if template.role == "equal" and template.is_one_value and len(members) <= _MAX_ALTERNATIVES:
+        if isinstance(local, Conversion) and local.target == "number":
+            column = local.args[0]
+            declared = column.type.declared
+            members = declared.values if declared is not None and declared.name == "enum" else ()
+            if template.role == "equal" and template.is_one_value and 0 < len(members) <= _MAX_ALTERNATIVES:
                 member = _select_member(template.values[0], members)
                 yield from self._apply(Restriction(0, "equal", (member,)), column, column.type.collation)
             return
-        column = resolve(local.operands[0], self._merged) if isinstance(local, tree.LocalTime) else local
+        column = resolve(local.args[0], self._merged) if isinstance(local, LocalTime) else local
         if not isinstance(column, ColumnRef) or column.source is not self._source:
             return
         is_null_test = template.role == "null_safe" and template.values[0].type.kind == "null"
@@ -239,9 +265,9 @@ class RestrictionFinder:
             template.position = column.position
             yield template
         elif template.is_one_value and template.role != "null_safe":
-            for role, opcode in _UTC_BOUNDS.items():
+            for role, operation in UTC_BOUNDS.items():
                 if template.role in (role, "equal"):
-                    bound = tree.Call(column.type, template.values, opcode=opcode)
+                    bound = Expr(column.type, template.values, operation=operation)
                     yield Restriction(column.position, role, (bound,))
 
     def _is_comparable(self, template: Restriction, column: ColumnRef, collation: str | None) -> bool:

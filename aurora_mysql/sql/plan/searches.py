@@ -9,7 +9,8 @@ from itertools import islice, product
 from typing import Literal
 
 from aurora_mysql.catalog.model import ColumnType, Table
-from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes, has_stored_order
 from aurora_mysql.sql.plan.restrictions import Alternative, Restriction, exclude_contradictions
 

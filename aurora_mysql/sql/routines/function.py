@@ -11,7 +11,7 @@ from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree.tree import FunctionSite
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.compiled import Link, get_runner

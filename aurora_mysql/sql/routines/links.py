@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from aurora_mysql.core import _native
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bound_tree.tree import FunctionSite
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.routines.compiled import Link, build_links, get_runner

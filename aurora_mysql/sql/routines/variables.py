@@ -16,7 +16,7 @@ from aurora_mysql.core._native import Frame
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value

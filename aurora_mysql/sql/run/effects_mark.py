@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.context.named_locks import release_lock
 
 

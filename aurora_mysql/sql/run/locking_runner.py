@@ -17,7 +17,8 @@ from aurora_mysql.engine.transaction.locking import (
 from aurora_mysql.engine.transaction.row_reads import has_other_writers
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run, TableSource
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import Attempt, Found

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from aurora_mysql.core._native import PacketEncoder, RowSpool
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.context.plan import Plan, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram

@@ -20,7 +20,7 @@ from aurora_mysql.engine.transaction.row_reads import duplicates_of, open_table,
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, PAUSE, WAITING_WORK, Attempt, Found
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram, TableUse

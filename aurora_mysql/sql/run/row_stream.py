@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.context.plan import ReadPlan
 from aurora_mysql.sql.parse.samples import require_unpacked
 from aurora_mysql.sql.result import Batch, EncodedResult, EncodedRows, ResultSet

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from aurora_mysql.core._native import Execution
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.plan.joins import AccessPlanner, CompiledPlans, Loop
 
 #: Without ANALYZE, the program runs for a few milliseconds, which is enough to make its choices.
@@ -28,8 +29,10 @@ class LoopTrace:
 class Trace:
     """Follows one execution. Create it before the program is compiled, and pass `observe` to the runner."""
 
-    def __init__(self, planner: AccessPlanner, *, is_complete: bool) -> None:
-        self.planner, self.is_complete = planner, is_complete
+    def __init__(self, planner: AccessPlanner, context: RowContext, *, is_complete: bool) -> None:
+        self.planner = planner
+        self.context = context
+        self.is_complete = is_complete
         self._compiled = planner.compiled = CompiledPlans()
         self._execution: Execution | None = None
         self.loops: dict[Loop, LoopTrace] = {}

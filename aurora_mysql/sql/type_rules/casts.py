@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Literal, assert_never
 
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
@@ -15,7 +16,10 @@ from aurora_mysql.sql.type_rules.types import SqlType
 #: The greatest length of a string type.
 MAX_CAST_LENGTH = 2**32 - 1
 _MAX_SECOND_DIGITS = 6
-_FIXED_TYPES = {t.kind: t for t in (types.INT, types.UINT, types.DOUBLE, SqlType("float"), types.JSON, types.BINARY)}
+
+CastTarget = Literal[
+    "string", "binary", "json", "int", "uint", "year", "decimal", "double", "float", "date", "datetime", "time"
+]
 
 
 def derive_converted_type(t: SqlType, name: str) -> SqlType:
@@ -29,25 +33,38 @@ def derive_converted_type(t: SqlType, name: str) -> SqlType:
 
 
 def derive_cast_type(
-    settings: SessionSettings, t: SqlType, target: str, sizes: Sequence[int], charset: str | None
+    settings: SessionSettings, t: SqlType, target: CastTarget, sizes: Sequence[int], charset: str | None
 ) -> SqlType:
     """Return the type of a cast from `t`. Raises 1425, 1426, 1427 or 1439 for an invalid scale, precision or length."""
     size = sizes[0] if sizes else 0
-    if target == "string":
-        t = t if charset is None else derive_converted_type(t, charset)
-        return SqlType(
-            "string", collation=t.collation if charset else settings.collation_connection, irregular=t.irregular
-        )
-    if target == "decimal":
-        return _make_decimal(size if any(sizes) else 10, sizes[1] if len(sizes) > 1 else 0)
-    if target in types.TEMPORAL:
-        if size > _MAX_SECOND_DIGITS:
-            raise mysql_error(ER.TOO_BIG_PRECISION, size, "CAST", _MAX_SECOND_DIGITS)
-        zero = t.zero if t.temporal else types.zero_date_level(settings.date_rules)
-        return SqlType(target, scale=0 if target == "date" else size, zero=0 if target == "time" else zero)
-    if target == "binary" and size > MAX_CAST_LENGTH:
-        raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, "cast as char", MAX_CAST_LENGTH)
-    return types.INT if target == "year" else _FIXED_TYPES[target]
+    match target:
+        case "string":
+            t = t if charset is None else derive_converted_type(t, charset)
+            collation = t.collation if charset else settings.collation_connection
+            return SqlType("string", collation=collation, irregular=t.irregular)
+        case "decimal":
+            return _make_decimal(size if any(sizes) else 10, sizes[1] if len(sizes) > 1 else 0)
+        case "date" | "datetime" | "time":
+            if size > _MAX_SECOND_DIGITS:
+                raise mysql_error(ER.TOO_BIG_PRECISION, size, "CAST", _MAX_SECOND_DIGITS)
+            zero = t.zero if t.temporal else types.zero_date_level(settings.date_rules)
+            return SqlType(target, scale=0 if target == "date" else size, zero=0 if target == "time" else zero)
+        case "binary":
+            if size > MAX_CAST_LENGTH:
+                raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, "cast as char", MAX_CAST_LENGTH)
+            return types.BINARY
+        case "int" | "year":
+            return types.INT
+        case "uint":
+            return types.UINT
+        case "double":
+            return types.DOUBLE
+        case "float":
+            return SqlType("float")
+        case "json":
+            return types.JSON
+        case _:
+            assert_never(target)
 
 
 def _make_decimal(precision: int, scale: int) -> SqlType:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -11,7 +11,7 @@ from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import comparison_collation, is_ci, is_implicit_collation, is_irregular
+from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation, is_irregular
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -90,40 +90,10 @@ def is_null_if_zero(e: Typed) -> bool:
     return column is not None and not column.nullable and column.type.name in ("date", "datetime")
 
 
-def prepare_between(
-    settings: SessionSettings,
-    operands: Sequence[_Typed],
-    collate: Callable[[_Typed, str], _Typed],
-    to_number: Callable[[_Typed], _Typed],
-    to_searched: Callable[[_Typed], _Typed],
-) -> list[_Typed]:
-    """Convert the operands of BETWEEN where its two comparisons would otherwise use different types."""
-    e, low, high = operands
-    if any(x.explicit or _overrides_collation(x, e) for x in (e, low, high)) and all(
-        x.type.kind == "string" for x in (e, low, high)
-    ):
-        # One collation for all three.
-        name = comparison_collation((e, low, high), "between", settings.collation_connection)
-        e, low, high = (collate(x, name) for x in (e, low, high))
-    if any(x.type.temporal for x in (e, low, high)) and any(
-        x.type.numeric and not x.is_literal for x in (e, low, high)
-    ):
-        # All three are compared as numbers.
-        e, low, high = (to_number(x) if x.type.temporal else x for x in (e, low, high))
-    if e.type.textual and low.type.numeric != high.type.numeric and not (low.type.temporal or high.type.temporal):
-        # One numeric bound makes both comparisons numeric.
-        low, high = (to_number(x) if x.type.textual else x for x in (low, high))
-    if e.type.kind == "json" and low.type.numeric and high.type.numeric:
-        e = to_number(e)  # BETWEEN doesn't use JSON comparison
-    elif all(x.type.kind in ("json", "string") for x in (e, low, high)):
-        e, low, high = (to_searched(x) for x in (e, low, high))
-    return [e, low, high]
-
-
-def prepare_case(subject: _Typed, value: _Typed, to_searched: Callable[[_Typed], _Typed]) -> tuple[_Typed, _Typed]:
-    """Convert the operands of CASE, which unlike `=` compares JSON with a string by text: JSON null equals 'null'."""
-    is_by_text = {subject.type.kind, value.type.kind} == {"json", "string"}
-    return (to_searched(subject), to_searched(value)) if is_by_text else (subject, value)
+def has_range_collation(operands: Sequence[Typed]) -> bool:
+    """Return True if a COLLATE clause or a variable decides the collation of both comparisons of BETWEEN."""
+    is_decided = any(e.explicit or _overrides_collation(e, operands[0]) for e in operands)
+    return is_decided and all(e.type.kind == "string" for e in operands)
 
 
 def has_list_collation(operands: Sequence[Typed]) -> bool:
@@ -163,6 +133,11 @@ def has_plain_like(e: Typed, collation: str) -> bool:
     return not is_ci(collation) or (is_implicit_collation(collation) and is_known)
 
 
-def pair_rows(args: Sequence[_Typed], width: int) -> list[list[tuple[_Typed, _Typed]]]:
-    """Pair the first `width` arguments of IN with the values of each row that follows them."""
-    return [list(zip(args[:width], args[at : at + width], strict=True)) for at in range(width, len(args), width)]
+#: A pattern of LIKE with one of these escape characters can be rewritten for the backslash.
+PLAIN_ESCAPES = frozenset("\\!#$&*+/:=@^|~")
+
+
+def has_prefix_keys(collation: str) -> bool:
+    """Return True if the sort key of a string in `collation` starts with that of each of its prefixes."""
+    is_known_charset = collation.partition("_")[0] in ("utf8mb4", "utf8mb3", "latin1", "ascii")
+    return is_known_charset and not is_language_collation(collation)

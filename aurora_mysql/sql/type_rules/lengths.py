@@ -78,7 +78,7 @@ LengthRule = Callable[[Sequence[int], Sequence[int]], int]
 
 @dataclass(slots=True, eq=False)
 class TrimmedItem:
-    """The parts of a bound expression on which its length depends. The first five fields are those of `BoundExpr`."""
+    """The parts of a bound expression on which its length depends. The first five fields are those of `Expr`."""
 
     operation: str
     type: SqlType

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import reduce
+from typing import Literal
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import ColumnType
@@ -13,11 +14,16 @@ from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.util.memoize import identity_cache
 
-#: Kinds: null bool int uint decimal double float string binary date datetime time json bit, and wide: a decimal of more
-#: than 38 digits.
-NUMERIC = frozenset({"bool", "int", "uint", "bit", "decimal", "double", "float", "wide"})
-INTEGRAL = frozenset({"bool", "int", "uint", "bit"})
-TEMPORAL = frozenset({"date", "datetime", "time"})
+#: `wide` is a decimal of more than 38 digits.
+TypeKind = Literal[
+    "null", "bool", "int", "uint", "bit", "decimal", "wide", "double", "float",
+    "string", "binary", "json", "date", "datetime", "time",
+]  # fmt: skip
+NUMERIC = frozenset[TypeKind]({"bool", "int", "uint", "bit", "decimal", "double", "float", "wide"})
+INTEGRAL = frozenset[TypeKind]({"bool", "int", "uint", "bit"})
+TEMPORAL = frozenset[TypeKind]({"date", "datetime", "time"})
+#: These column types have the names of their kinds.
+_KINDS_WITHOUT_SIZE: dict[str, TypeKind] = {"bit": "bit", "double": "double", "float": "float", "json": "json"}
 MAX_DIGITS = 38
 MAX_SCALE = 30
 #: The digits of the integer types that are shorter than a BIGINT.
@@ -33,7 +39,7 @@ _FEW_QUOTIENT_DECIMALS = 18
 class SqlType:
     """The MySQL type of an expression."""
 
-    kind: str
+    kind: TypeKind
     #: The total number of digits of an exact number.
     precision: int = 0
     #: The decimals of a decimal, the fractional digits of a temporal type, or the fixed decimals of a double.
@@ -211,10 +217,10 @@ def from_column_type(column_type: ColumnType) -> SqlType:
         return SqlType("int", declared=column_type)
     if name == "decimal":
         precision = column_type.length if column_type.length is not None else 10
-        kind = "wide" if precision > MAX_DIGITS else "decimal"
+        kind: TypeKind = "wide" if precision > MAX_DIGITS else "decimal"
         return SqlType(kind, precision, column_type.scale or 0, declared=column_type)
-    if name in ("bit", "double", "float", "json"):
-        return SqlType(name, declared=column_type)
+    if name in _KINDS_WITHOUT_SIZE:
+        return SqlType(_KINDS_WITHOUT_SIZE[name], declared=column_type)
     if name == "date":
         return SqlType("date", declared=column_type, zero=1)
     if name in ("datetime", "timestamp"):

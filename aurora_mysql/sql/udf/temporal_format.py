@@ -7,7 +7,7 @@ import datetime as dt
 import re
 import string
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Literal
 
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.errors import ER
@@ -121,8 +121,8 @@ _WEEK_SPECIFIERS = {"U": ("Y", 0), "u": ("Y", 1), "V": ("X", 2), "v": ("x", 3)}
 NEVER_TIME = 16
 
 
-def classify_pattern(pattern: str) -> str:
-    """Return "date", "datetime" or "time". A time may have a number of days."""
+def classify_pattern(pattern: str) -> Literal["date", "datetime", "time"]:
+    """Return the kind of value that a pattern describes. A time may have a number of days."""
     if not re.search("%[HhIkliSsfTrp]", pattern):
         return "date"
     return "datetime" if re.search("%[YymcMbjWawUuVvXx]", pattern) else "time"

@@ -15,6 +15,7 @@ from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, ResultColumn
 from aurora_mysql.sql.run.row_query import through_duckdb
 from aurora_mysql.sql.statements.select.planner import plan_select
@@ -120,7 +121,7 @@ def parameterize(ast: exp.Expression) -> list[Any]:
     """Number the literals, as the statement cache does."""
     params: list[Any] = []
     for node in ast.find_all(exp.Literal):
-        node.meta["param"] = len(params)
+        PARAM.set(node, len(params))
         text = str(node.this)
         params.append(text if node.is_string else int(text) if text.isdigit() else Decimal(text))
     return params

@@ -6,25 +6,24 @@ from functools import partial
 
 from sqlglot import exp
 
-from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.order import bind_limit, order_by_row_number
 from aurora_mysql.sql.bind.clauses.recursive_parts import can_reject_rows, find_violation, list_references
-from aurora_mysql.sql.bind.clauses.set_operations import convert_branch, make_row_keys
-from aurora_mysql.sql.bind.output import list_column_names, make_relation
+from aurora_mysql.sql.bind.clauses.set_operations import convert_branch
+from aurora_mysql.sql.bind.output import list_column_names, make_relation, read_columns
 from aurora_mysql.sql.bind.protocols import QueryBinder
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant
 from aurora_mysql.sql.bind.scope import Cte, Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundRecursion, CteKey, CteRead, OutputColumn
-from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Recursion, Select
+from aurora_mysql.sql.bound_tree.queries import LengthCheck, Recursion, Wrapper
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
+from aurora_mysql.sql.bound_tree.relations import CteKey, Source
+from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS
 
 
 def bind_with(
     queries: QueryBinder, with_: exp.Expression, parent: Scope | None
-) -> tuple[Scope, list[tuple[CteKey, BoundQuery]]]:
+) -> tuple[Scope, list[tuple[CteKey, Query]]]:
     """Return a scope with the CTEs, and their queries. Raises 1066 for a duplicate name."""
     scope, is_recursive = Scope(parent=parent, database=queries.database), bool(with_.args.get("recursive"))
     queries.context.recursive |= is_recursive
@@ -42,21 +41,23 @@ def bind_with(
     return scope, [(cte.key, cte.query) for cte in scope.ctes.values()]
 
 
-def read_cte(cte: Cte, alias: str) -> CteRead:
-    source: tree.Source
-    if cte.row is not None:
-        source = cte.row
+def read_cte(cte: Cte, alias: str) -> Source:
+    source: Source
+    if cte.recursive_name and isinstance(cte.query, Recursion):
+        source = CurrentRow(cte.recursive_name, cte.key)
+        cte.query.rows.append(source)
     elif cte.readers and cte.bind_again and (again := cte.bind_again()):
-        source = DerivedSource(alias, again, cte.query.width)
+        source = DerivedSource(alias, again, cte.query.width, cte=cte.key)
     else:
-        source = DerivedSource(alias, cte.query.row_form, cte.query.width, cte.readers)
+        source = DerivedSource(alias, cte.query, cte.query.width, cte.readers, cte=cte.key)
         cte.readers.append(alias)
-    return CteRead(make_relation(cte.query, alias, cte.names, source), cte.key)
+    source.relation = make_relation(cte.query, alias, cte.names, source)
+    return source
 
 
 def _bind_recursion(
     queries: QueryBinder, body: exp.Expression, alias: exp.Expression, key: CteKey, scope: Scope
-) -> BoundQuery:
+) -> Query:
     """Bind a recursive CTE. Its column types come from the non-recursive part."""
     parts: list[exp.SetOperation] = []
     context, seed, name = queries.context, body, alias.name
@@ -79,35 +80,34 @@ def _bind_recursion(
         if column.type.kind == "string":
             context.pin_literals(seed)
             columns[-1].origin = column.origin
-    steps, is_distinct = list[BoundQuery](), any(part.args.get("distinct") for part in parts)
-    query = BoundRecursion(columns, UNSUPPORTED_QUERY, first, steps, is_distinct, bool(body.args.get("distinct")))
-    query.limit, query.offset = (bind_limit(context, body.args.get(clause)) for clause in ("limit", "offset"))
-    row, new_row = CurrentRow(name, len(columns)), CurrentRow(name, len(columns))
-    scope.ctes[name.lower()] = Cte(key, query, names, row)
+    is_distinct = any(part.args.get("distinct") for part in parts)
+    query = Recursion(
+        columns=columns,
+        seed=convert_branch(first, columns),
+        is_distinct=is_distinct,
+        ends_distinct=bool(body.args.get("distinct")),
+        max_depth=context.settings.cte_max_recursion_depth,
+        limit=bind_limit(context, body.args.get("limit")),
+        offset=bind_limit(context, body.args.get("offset")),
+    )
+    scope.ctes[name.lower()] = Cte(key, query, names, name)
     for part in parts:
         if (error := find_violation(part.expression, name)) is not None:
             if not (is_distinct or query.limit or can_reject_rows(part.expression)):
                 raise error
             context.warn_extension(error)
             query.reads_single_rows = False
-        steps.append(queries.query(part.expression, scope))
-        if len(steps[-1].columns) != len(columns):
+        step = queries.query(part.expression, scope)
+        if len(step.columns) != len(columns):
             raise mysql_error(ER.WRONG_NUMBER_OF_COLUMNS_IN_SELECT)
-    # The row executor fills a CTE before it reads it, so it can't run a recursion that only LIMIT ends.
-    if query.limit is None and query.reads_single_rows:
-        keys = make_row_keys(new_row, columns) if is_distinct else ()
-        max_depth = context.settings.cte_max_recursion_depth
-        row_steps = tuple(_convert_step(step, columns) for step in steps)
-        query.row_form = Recursion(convert_branch(first, columns), row_steps, row, new_row, keys, max_depth)
+        query.steps.append(_convert_step(step, columns))
     return query
 
 
-def _convert_step(step: BoundQuery, columns: list[OutputColumn]) -> tree.Query:
-    """Return the row form of a recursive part. DuckDB takes over if a string may be too long for its column."""
-    source, items = DerivedSource("", convert_branch(step, columns), len(columns)), []
-    for position, column in enumerate(columns):
-        item: tree.Expr = tree.ColumnRef(column.type, source=source, position=position)
+def _convert_step(step: Query, columns: list[OutputColumn]) -> Wrapper:
+    source = DerivedSource("", convert_branch(step, columns), len(columns))
+    items = read_columns(source, columns)
+    for at, column in enumerate(columns):
         if (max_chars := column.max_chars()) < UNBOUNDED_CHARS:
-            item = call(item.type, opcodes.String.LIMIT_LENGTH, item, constant(max_chars))
-        items.append(item)
-    return Select(sources=source, input_order=(order_by_row_number(source),), items=tuple(items))
+            items[at] = LengthCheck(column.type, (items[at],), max_chars=max_chars)
+    return Wrapper(columns=columns, sources=source, input_order=(order_by_row_number(source),), items=items)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from sqlglot import exp
 
@@ -14,21 +15,18 @@ from aurora_mysql.sql.bind.clauses.cte import read_cte
 from aurora_mysql.sql.bind.clauses.json_table import bind_json_table
 from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bind.columns import bind_column
+from aurora_mysql.sql.bind.comparisons import compare
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.index_hints import bind_index_hints
 from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.optimizer_hints import JOIN_ORDER
-from aurora_mysql.sql.bind.output import list_column_names, make_derived_table
+from aurora_mysql.sql.bind.output import FILLED, list_column_names, make_derived_table
 from aurora_mysql.sql.bind.protocols import QueryBinder
-from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import JoinCondition, Scope, record_column_read
 from aurora_mysql.sql.bind.system_table_filters import make_loader, may_read_column, use_system_table
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundTable, StoredTable, SystemTableRead
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, SuppliedSource
-from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.bound_tree.tree import NO_HINTS, Expr, IndexHints, Source, TableSource, Unsupported
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn, Source
+from aurora_mysql.sql.bound_tree.sources import NO_HINTS, IndexHints, Join, SuppliedSource, SystemSource, TableSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
@@ -39,6 +37,8 @@ from aurora_mysql.sql.parse.joins import FOLLOWS_COMMA, is_comma
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.memoize import identity_cache
+
+_Source = TypeVar("_Source", bound=Source)
 
 #: Views nested deeper than this are treated as a cycle.
 MAX_VIEW_DEPTH = 32
@@ -53,8 +53,7 @@ _GRANT_TABLES = frozenset(
 class JoinTree:
     """A table or join, with the relations and columns that it exposes."""
 
-    bound: BoundJoin | BoundTable
-    row_form: Join | Source
+    sources: Join | Source
     relations: list[Relation]
     star: list[RelationColumn]
     merged: dict[str, RelationColumn] = field(default_factory=dict)
@@ -136,7 +135,7 @@ def _list_typed_columns(table: Table) -> list[tuple[Column, types.SqlType]]:
     return [(column, types.from_column_type(column.type)) for column in table.columns]
 
 
-def bind_stored_table(context: BindContext, table: Table, alias: str, hints: IndexHints = NO_HINTS) -> StoredTable:
+def bind_stored_table(context: BindContext, table: Table, alias: str, hints: IndexHints = NO_HINTS) -> TableSource:
     """Return one occurrence of a base table."""
     context.use(table)
     columns = [RelationColumn(c.name, t, c, c.invisible) for c, t in _list_typed_columns(table)]
@@ -146,7 +145,12 @@ def bind_stored_table(context: BindContext, table: Table, alias: str, hints: Ind
         for column in columns:
             column.type = _allow_irregular(column.type, irregular)
     context.table_sources.append(source := TableSource(alias, table, hints))
-    return StoredTable(Relation(alias, table.database, columns, table, source=source), table)
+    return _name_source(source, table.database, columns, table)
+
+
+def _name_source(source: _Source, database: str, columns: list[RelationColumn], table: Table | None = None) -> _Source:
+    source.relation = Relation(source.alias, database, columns, table, source=source)
+    return source
 
 
 def _warn_if_reopened(context: BindContext, node: exp.Table, table: Table, alias: str) -> None:
@@ -169,26 +173,24 @@ class FromClause:
         self.queries, self.scope = queries, scope
         self.context, self._is_straight = queries.context, False
 
-    def bind(self, source: exp.Expression | None, joins: list[exp.Join]) -> BoundJoin | BoundTable | None:
-        """Fill the scope and return its tables, if there are any."""
-        hints = {} if source is None else source.meta
-        self._is_straight = FIXED_ORDER in hints
+    def bind(self, source: exp.Expression | None, joins: list[exp.Join]) -> None:
+        """Fill the scope."""
+        self._is_straight = source is not None and FIXED_ORDER.is_on(source)
         tree = None if source is None else self.factor(source, None)
         hidden: Sequence[Relation] = ()
         for join in joins:
             # In a subquery, MySQL may find the name of a hidden column in an outer query.
             if tree is not None and self.scope.parent is None and is_comma(join):
                 hidden = tree.relations
-            tree = self.join(tree, join, hidden if hidden and FOLLOWS_COMMA in join.meta else ())
-        if tree is None:
-            return None
-        if isinstance(tree.row_form, Join) and not self._is_straight:
-            tree.row_form.hinted_order = hints.get(JOIN_ORDER, ())
+            tree = self.join(tree, join, hidden if hidden and FOLLOWS_COMMA.is_on(join) else ())
+        if tree is None or source is None:
+            return
+        if isinstance(tree.sources, Join) and not self._is_straight:
+            tree.sources.hinted_order = JOIN_ORDER.get(source, ())
         scope = self.scope
         for relation in tree.relations:
             scope.add(self.context.plan_ctx.track_temporary(relation))
-        scope.star, scope.merged, scope.sources = tree.star, tree.merged, tree.row_form
-        return tree.bound
+        scope.star, scope.merged, scope.sources = tree.star, tree.merged, tree.sources
 
     # --- factors ---------------------------------------------------------------------------------------------
 
@@ -256,22 +258,22 @@ class FromClause:
 
     def restrict_to_partitions(self, tree: JoinTree, node: exp.Table) -> None:
         condition = partition_condition(tree.relations[0].table, node.args["partition"])
-        assert isinstance(tree.bound, StoredTable), "only a base table has partitions"
-        scope = Scope(database=tree.bound.table.database, relations=tree.relations)
-        tree.bound.partitions, test = self.queries.binder.bind_condition(condition, scope)
-        # A join with a single empty row carries the condition.
-        tree.row_form = Join(DerivedSource("", Select(), 0), tree.row_form, (test,))
+        assert isinstance(tree.sources, TableSource), "only a base table has partitions"
+        scope = Scope(database=tree.sources.table.database, relations=tree.relations)
+        tree.sources.partitions = self.queries.binder.bind_condition(condition, scope)
 
     def system_table(self, node: exp.Table, table: SystemTable, database: str, alias: str) -> JoinTree:
-        use, services, source = use_system_table(self.context, table), self.context.plan_ctx.services, Source(alias)
+        use = use_system_table(self.context, table)
+        services = self.context.plan_ctx.services
+        source: Source = SystemSource(alias, use)
         declared = table.list_columns(self.context.plan_ctx.catalog)
         columns = [RelationColumn(name, types.from_column_type(t)) for name, t in declared]
         use.cached_columns = [name for name in table.refreshes if may_read_column(node.root(), name)]
         # The other tables describe running statements, among which a statement must see itself.
         if any(table is other for other in services.system_tables.catalog_tables.values()):
             use.opens_view = True
-            source = SuppliedSource(alias, make_loader(use, services), len(columns))
-        return _leaf(SystemTableRead(Relation(alias, database, columns, source=source), use))
+            source = SuppliedSource(alias, make_loader(use, services), len(columns), use=use)
+        return _leaf(_name_source(source, database, columns))
 
     def view(self, view: View, alias: str) -> JoinTree:
         queries = self.queries
@@ -312,7 +314,7 @@ class FromClause:
     def derived(self, node: exp.Expression, alias: exp.Expression | None, lateral: JoinTree | None) -> JoinTree:
         if alias is None or not alias.name:
             raise mysql_error(ER.DERIVED_MUST_HAVE_ALIAS)
-        parent, inputs, filled = self.scope.parent, set[RelationColumn](), node.meta.get("filled")
+        parent, inputs, filled = self.scope.parent, set[RelationColumn](), FILLED.get(node)
         if lateral is not None:
             parent = Scope(parent=parent, relations=lateral.relations, merged=lateral.merged, found=inputs)
         query = self.queries.derived_query(node, parent)
@@ -348,13 +350,14 @@ class FromClause:
         )
         for relation in left.relations + right.relations:
             both.add(relation)
-        join, tests, star, merged = BoundJoin(left.bound, right.bound, side), [], both.star, both.merged
+        tests: list[Expr] = []
+        star = both.star
+        merged = both.merged
         names = [name.name for name in using] if using else _common_names(left, right) if natural else []
         pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
         if natural or using:
             _warn_if_ambiguous(self.context, names, left, right)
-            join.using = [(bind_column(self.context, a), bind_column(self.context, c)) for a, c in pairs]
-            tests = [self._equate(a, c) for a, c in join.using]
+            tests = [self._equate(bind_column(self.context, a), bind_column(self.context, c)) for a, c in pairs]
             if pairs and self.context.found_names is not None:
                 self.context.found_names.merged[id(node)] = pairs
             star, common = (
@@ -362,14 +365,14 @@ class FromClause:
             )
             merged = merged | common
         elif on is not None:
-            join.on, test = self.queries.binder.bind_condition(on, both)
-            tests = [test]
+            tests = [self.queries.binder.bind_condition(on, both)]
             for name in (f"{r.alias}.{c.name}" for r in hidden for c in r.columns if c in (both.found or ())):
                 self.context.warn_extension(mysql_error(ER.BAD_FIELD_ERROR, name, "on clause"))
-        sides = (right.row_form, left.row_form) if side == "RIGHT" else (left.row_form, right.row_form)
-        row_form = Join(*sides, tuple(tests), is_outer=bool(side), is_straight=self._is_straight or "STRAIGHT" in kind)
+        sides = (right.sources, left.sources) if side == "RIGHT" else (left.sources, right.sources)
+        is_straight = self._is_straight or "STRAIGHT" in kind
+        join = Join(*sides, tuple(tests), is_outer=bool(side), is_straight=is_straight, is_mirrored=side == "RIGHT")
         self.scope.joins.append(JoinCondition(both, on, pairs, optional))
-        return JoinTree(join, row_form, both.relations, star, merged)
+        return JoinTree(join, both.relations, star, merged)
 
     def _non_lateral_factor(self, node: exp.Expression, left: JoinTree | None) -> JoinTree | None:
         try:
@@ -379,14 +382,11 @@ class FromClause:
                 raise mysql_error(ER.TF_FORBIDDEN_JOIN_TYPE, node.alias) from None
             raise
 
-    def _equate(self, a: BoundExpr, c: BoundExpr) -> Expr:
-        check_comparison(self.context, "=", a, c)
+    def _equate(self, a: Expr, c: Expr) -> Expr:
+        test = compare(self.context, "=", a, c)
         for e in (a, c):
             record_column_read(self.context.plan_ctx, e.origin.relation, e.name)
-        try:
-            return compare(self.context, "=", a, c)
-        except NoRowFormError:
-            return Unsupported(types.BOOL)
+        return test
 
 
 def _merge(
@@ -402,8 +402,8 @@ def _merge(
     return common + others, {column.name.lower(): column for column in common}
 
 
-def _leaf(table: BoundTable) -> JoinTree:
-    return JoinTree(table, table.relation.source, [table.relation], [c for c in table.columns if not c.invisible])
+def _leaf(table: Source) -> JoinTree:
+    return JoinTree(table, [table.relation], [c for c in table.columns if not c.invisible])
 
 
 def _find_column(tree: JoinTree, name: str) -> RelationColumn:

@@ -230,7 +230,7 @@ def _list_non_null(node: exp.Expression, *, is_true: bool) -> list[exp.Expressio
 def _has_one_value(node: exp.In) -> bool:
     # A long list is folded into one node, with a mark on the IN or a function call as its only item.
     return (
-        len(node.expressions) == 1 and LIST_PARAM not in node.meta and call_name(node.expressions[0]) != ANY_OF.lower()
+        len(node.expressions) == 1 and not LIST_PARAM.is_on(node) and call_name(node.expressions[0]) != ANY_OF.lower()
     )
 
 

@@ -16,14 +16,14 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_names
 from aurora_mysql.sql.bind.names import find_owner, is_bound_value, position_of
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import make_group_term, to_displayed
 from aurora_mysql.sql.bind.scope import Grouping, Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
-from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupKey
+from aurora_mysql.sql.bound_tree.conversions import make_displayed
+from aurora_mysql.sql.bound_tree.expressions import Expr, relabel
+from aurora_mysql.sql.bound_tree.groups import Block, GroupKey
 from aurora_mysql.sql.bound_tree.relations import DeterminedOutputs, RelationColumn
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
@@ -31,7 +31,7 @@ from aurora_mysql.sql.type_rules.numbers import derive_displayed_type
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A key in a SELECT's meta: it was made from a query that has passed the checks of ONLY_FULL_GROUP_BY.
-GROUPING_CHECKED = "grouping_checked"
+GROUPING_CHECKED = MetaKey[bool]("grouping_checked")
 #: Type kinds in ascending order of grouping cost.
 _KINDS_BY_COST = ("int", "uint", "bool", "date", "decimal")
 
@@ -62,7 +62,7 @@ def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedO
                 context.warn_extension(mysql_error(ER.AGGREGATE_ORDER_NON_AGG_QUERY, number))
     dependences = context.plan_ctx.track_temporary(Dependences(node, scope))
     if (group := scope.group) is not None:
-        group.strict = only_full_group_by(context.plan_ctx) and not node.meta.get(GROUPING_CHECKED)
+        group.strict = only_full_group_by(context.plan_ctx) and not GROUPING_CHECKED.get(node)
         context.has_null_rows |= group.implicit or group.rollup
         if not group.rollup:  # As in MySQL, WITH ROLLUP determines no columns.
             group.dependent_columns = cache(partial(dependences.closure, group.columns))
@@ -86,7 +86,7 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
     for part in ("cube", "grouping_sets", "totals", "all"):
         if clause.args.get(part):
             raise mysql_error(ER.PARSE_ERROR, part, 1)
-    group = Grouping(BoundGrouping(rollup=bool(clause.args.get("rollup"))))
+    group = Grouping(rollup=bool(clause.args.get("rollup")))
     scope.clause = "group statement"
     named: set[str | None] = {None}
     for item in clause.expressions:
@@ -114,10 +114,10 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
         is_repeated = item_name not in named and any(other == normalized for other, _ in group.nodes)
         _add_key(group, normalized, e, scope.block, position if is_repeated else None)
         named.add(item_name)
-    columns = {column for key in group.bound.keys if (column := strip_conversions(key).origin) is not None}
+    columns = {column for key in group.keys if (column := strip_conversions(key).origin) is not None}
     group.determined = _find_closure(scope, columns, _list_equal_pairs(node, scope, outer=True))
     if len(group.nodes) > 1 and not group.rollup:
-        group.bound.redundant = _find_redundant_keys(node, scope, group)
+        group.redundant = _find_redundant_keys(node, scope, group)
     return group
 
 
@@ -170,17 +170,16 @@ def _find_item_position(
 
 
 def _add_key(
-    group: Grouping, item: exp.Expression | RelationColumn, e: BoundExpr, block: tree.Block, repeated_at: int | None
+    group: Grouping, item: exp.Expression | RelationColumn, e: Expr, block: Block, repeated_at: int | None
 ) -> None:
     """Add a key. If it repeats another, `repeated_at` may give the select item that is rolled up with it alone."""
     t = derive_displayed_type(e.type)
-    value = to_displayed(get_row_form(e))
-    group.terms += (make_group_term(relabel(value, t)),)
     number = len(group.nodes)
     if repeated_at is None:  # The key keeps its value until its first occurrence is rolled up.
         number = next((key.number for other, key in group.nodes if other == item), number)
-    key = GroupKey("group_key", t, (e,), block=block, number=number, has_literals=e.has_literals)
-    key.row_form = tree.RollupKey(t, block=block, number=number) if group.rollup else value
+    key = GroupKey(t, (relabel(make_displayed(e), t),), operation="group_key", block=block, number=number)
+    key.keeps_value = not group.rollup
+    key.has_literals = e.has_literals
     if repeated_at is not None:
         group.repeated[repeated_at] = key
     elif e.origin is not None:
@@ -188,7 +187,7 @@ def _add_key(
         if t is e.type:
             key.name, key.origin = e.name, e.origin
     group.nodes.append((item, key))
-    group.bound.keys.append(key)
+    group.keys.append(key)
 
 
 def _find_redundant_keys(node: exp.Select, scope: Scope, group: Grouping) -> set[RelationColumn]:
@@ -197,7 +196,7 @@ def _find_redundant_keys(node: exp.Select, scope: Scope, group: Grouping) -> set
     Only equalities that also imply the same group may be used here.
     """
     pairs = [pair for pair in _list_equal_pairs(node, scope, outer=False) if _group_identically(*pair)]
-    kept, has_other_keys = set(group.columns), any(key.origin is None for key in group.bound.keys)
+    kept, has_other_keys = set(group.columns), any(key.origin is None for key in group.keys)
     columns = [column for column, key in group.columns.items() if key.origin is not None]
     columns.sort(key=lambda column: (*_KINDS_BY_COST, column.type.kind).index(column.type.kind))
     for column in reversed(columns):

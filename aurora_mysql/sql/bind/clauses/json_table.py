@@ -11,9 +11,8 @@ from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.queries import JsonTable
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.bound_tree.sources import JsonTable
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -40,8 +39,9 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
     for name, _ in columns:
         if name.endswith(" "):
             context.warn_extension(mysql_error(ER.WRONG_COLUMN_NAME, name))
-    relation = Relation(alias, "", [RelationColumn(name, t) for name, t in columns], source=tree.Source(alias))
-    return JsonTable(relation, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
+    table = JsonTable(alias, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
+    table.relation = Relation(alias, "", [RelationColumn(name, t) for name, t in columns], source=table)
+    return table
 
 
 def _columns(

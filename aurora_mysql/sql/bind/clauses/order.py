@@ -14,30 +14,29 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import find_owner, position_of
 from aurora_mysql.sql.bind.output import COUNTED_LIMITS, make_derived_table
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
-from aurora_mysql.sql.bind.row_forms.conversions import make_order_term
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.analysis import is_same_value
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
-from aurora_mysql.sql.bound_tree.groups import GroupKey
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, SortedQuery, SortKey
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Constant, Expr, Parameter
+from aurora_mysql.sql.bound_tree.groups import GroupKey, OrderTerm, make_order_key
+from aurora_mysql.sql.bound_tree.queries import SortedQuery
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Relation, RelationColumn, Source
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import limit_value
 
 #: The select items with their names.
-_Items = Sequence[tuple[BoundExpr, str]]
+_Items = Sequence[tuple[Expr, str]]
 
 
 def bind_order(
     binder: Binder, order: exp.Expression, scope: Scope, items: _Items = (), *, is_distinct: bool = False
-) -> list[SortKey]:
+) -> list[OrderTerm]:
     """Return the keys of ORDER BY, without the constant ones."""
-    keys: list[SortKey] = []
+    keys: list[OrderTerm] = []
     for ordered in order.expressions:
         node = unwrap_scalar(ordered.this if isinstance(ordered, exp.Ordered) else ordered)
         position = position_of(binder.context, node, len(items), "order clause")
@@ -54,18 +53,14 @@ def bind_order(
                     from_items = None
             else:
                 e = items[position][0]
-        keys.append(SortKey(e, bool(ordered.args.get("desc")), position, from_items))
+        keys.append(OrderTerm(e, make_order_key(e), bool(ordered.args.get("desc")), position, from_items))
     return keys
 
 
-def _reads_rolled_up_expression(e: BoundExpr, scope: Scope) -> bool:
+def _reads_rolled_up_expression(e: Expr, scope: Scope) -> bool:
     """Return True if `e` has an expression of GROUP BY that ROLLUP can make NULL while its columns have values."""
     has_rollup = scope.group is not None and scope.group.rollup
     return has_rollup and any(isinstance(part, GroupKey) and part.origin is None for part in e.walk())
-
-
-def make_order_terms(keys: Sequence[SortKey]) -> tuple[tree.OrderTerm, ...]:
-    return tuple(make_order_term(get_row_form(key.value), descends=key.descends) for key in keys)
 
 
 def _find_name(name: str, items: _Items) -> int | None:
@@ -75,7 +70,7 @@ def _find_name(name: str, items: _Items) -> int | None:
     return matches[0] if matches else None
 
 
-def _find_value(e: BoundExpr, items: _Items) -> int | None:
+def _find_value(e: Expr, items: _Items) -> int | None:
     return next((position for position, (item, _) in enumerate(items) if is_same_value(item, e)), None)
 
 
@@ -91,8 +86,8 @@ def _find_same_text(context: BindContext, node: exp.Expression, scope: Scope) ->
 
 def _try_bind_from_items(
     binder: Binder, node: exp.Expression, scope: Scope, items: _Items, number: int
-) -> tuple[BoundExpr, list[RelationColumn]] | None:
-    """Return `SortKey.from_items`, or None if the key needs other columns, a subquery or a window.
+) -> tuple[Expr, list[RelationColumn]] | None:
+    """Return `OrderTerm.from_items`, or None if the key needs other columns, a subquery or a window.
 
     Raises:
         MySQLError: 3065 if it needs other columns and ONLY_FULL_GROUP_BY is set.
@@ -113,7 +108,7 @@ def _try_bind_from_items(
             position = next((at for at, (item, _) in enumerate(items) if is_equivalent(item, column)), None)
         return exp.column("#" if position is None else columns[position].name, quoted=True)
 
-    relation = plan_ctx.track_temporary(Relation("", "", columns, source=tree.Source("")))
+    relation = plan_ctx.track_temporary(Relation("", "", columns, source=Source("")))
     try:
         e = binder.bind(node.transform(refer_to_item), Scope(database=plan_ctx.database, relations=[relation]))
     except MySQLError as error:
@@ -125,17 +120,17 @@ def _try_bind_from_items(
     return None if contains_window(node) else (e, columns)
 
 
-def bind_count(clause: exp.Expression | None) -> tree.Expr | None:
+def bind_count(clause: exp.Expression | None) -> Expr | None:
     """Return the number of a LIMIT or OFFSET clause. `bind_limit` reports an invalid one."""
     value = None if clause is None else clause.args.get("expression")
     if not isinstance(value, exp.Literal) or not str(value.this).isdecimal():
         return None
-    if (index := value.meta.get("param")) is None:
-        return tree.Constant(types.INT, value=limit_value(value.this))
-    return tree.Parameter(types.INT, index=index)
+    if (index := PARAM.get(value)) is None:
+        return Constant(types.INT, value=limit_value(value.this))
+    return Parameter(types.INT, index=index)
 
 
-def bind_limit(context: BindContext, clause: exp.Expression | None) -> tree.Expr | None:
+def bind_limit(context: BindContext, clause: exp.Expression | None) -> Expr | None:
     """Check a LIMIT or OFFSET clause and return its number. Raises 1064."""
     if clause is None:
         return None
@@ -146,17 +141,23 @@ def bind_limit(context: BindContext, clause: exp.Expression | None) -> tree.Expr
         raise mysql_error(ER.PARSE_ERROR, "" if value is None else value.sql(dialect="mysql"), 1)
     if context.pinning:
         context.pin_literals(value)
-        return tree.Constant(types.INT, value=limit_value(value.this))
+        return Constant(types.INT, value=limit_value(value.this))
     return bind_count(clause)
 
 
-def apply_order_and_limit(
-    queries: QueryBinder, query: BoundQuery, node: exp.Expression, parent: Scope | None
-) -> BoundQuery:
+def bind_limits(context: BindContext, node: exp.Expression) -> tuple[Expr | None, Expr | None]:
+    """Return the numbers of LIMIT and OFFSET, also if SQL_CALC_FOUND_ROWS has removed the clauses from `node`."""
+    if (counted := COUNTED_LIMITS.get(node)) is not None:
+        return bind_count(counted.get("limit")), bind_count(counted.get("offset"))
+    return bind_limit(context, node.args.get("limit")), bind_limit(context, node.args.get("offset"))
+
+
+def apply_order_and_limit(queries: QueryBinder, query: Query, node: exp.Expression, parent: Scope | None) -> Query:
     """Apply the ORDER BY and LIMIT of `node`, if it has any, to the result of `query`."""
-    context, order, limits = queries.context, node.args.get("order"), node.meta.get(COUNTED_LIMITS, node.args)
-    limit, offset = bind_limit(context, node.args.get("limit")), bind_limit(context, node.args.get("offset"))
-    if not (order or limit or offset or COUNTED_LIMITS in node.meta):
+    context = queries.context
+    order = node.args.get("order")
+    limit, offset = bind_limits(context, node)
+    if not (order or limit or offset or COUNTED_LIMITS.is_on(node)):
         return query
     table = make_derived_table(query, "", [column.name for column in query.columns])
     relation = context.plan_ctx.track_temporary(table.relation)
@@ -177,21 +178,21 @@ def apply_order_and_limit(
                 raise error
             context.warn_extension(error)
     keys = [] if order is None else bind_order(queries.binder, order, scope, items)
-    row_form = Select(
-        sources=relation.source,
-        input_order=(order_by_row_number(relation.source),),
-        items=tuple(get_row_form(e) for e, _ in items),
-        order=make_order_terms(keys),
-        offset=bind_count(limits.get("offset")),
-        limit=bind_count(limits.get("limit")),
-        counts_all_rows=COUNTED_LIMITS in node.meta,
+    return SortedQuery(
+        columns=query.columns,
+        sources=table,
+        input_order=(order_by_row_number(table),),
+        items=[e for e, _ in items],
+        order=keys,
+        limit=limit,
+        offset=offset,
+        counts_all_rows=COUNTED_LIMITS.is_on(node),
+        keeps_order=queries.keeps_order(node),
+        is_derived=node is queries.derived,
+        has_sort_keys=node is queries.derived and bool(keys),
     )
-    result = SortedQuery(query.columns, row_form, table, keys, limit=limit, offset=offset)
-    result.keeps_order, result.is_derived = queries.keeps_order(node), node is queries.derived
-    result.has_sort_keys = result.is_derived and bool(keys)
-    return result
 
 
-def order_by_row_number(source: tree.Source) -> tree.OrderTerm:
-    number = tree.ColumnRef(types.INT, source=source, position=tree.ROW_NUMBER)
-    return tree.OrderTerm(number, number)
+def order_by_row_number(source: Source) -> OrderTerm:
+    number = ColumnRef(types.INT, source=source, position=ROW_NUMBER)
+    return OrderTerm(number, number)

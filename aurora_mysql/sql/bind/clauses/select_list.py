@@ -10,11 +10,11 @@ from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
 from aurora_mysql.sql.bind.functions.lifted_bytes import LIFTED_BYTES
 from aurora_mysql.sql.bind.grouped_values import check_grouping
 from aurora_mysql.sql.bind.metadata import set_origin
-from aurora_mysql.sql.bind.output import EXACT, NAMELESS, describe_item
+from aurora_mysql.sql.bind.output import EXACT, MERGED, NAMELESS, describe_item
 from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.scope import Entry, Scope, record_column_read
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.functions.aggregates import contains_window
 from aurora_mysql.sql.functions.column_coercion import is_member
@@ -61,7 +61,7 @@ def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_pos
         pattern = names.template_of(node, position, item)
         if pattern is None or node is not queries.top:
             plan_ctx.pin_literals(item)
-            if any(LIFTED_BYTES in part.meta for part in list_nodes(item)):
+            if any(LIFTED_BYTES.is_on(part) for part in list_nodes(item)):
                 # The text cache can't tell x'4A' from 0x4A.
                 names.has_fixed_literals = True
                 plan_ctx.rewrites_literals = True
@@ -74,7 +74,7 @@ def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_pos
 
 def _has_unused_names(node: exp.Select) -> bool:
     """Return True for a subquery, and for a later branch of a set operation that can't refer to its own items."""
-    if node.meta.get(NAMELESS):
+    if NAMELESS.get(node):
         return True
     is_later_branch = isinstance(node.parent, exp.SetOperation) and node is node.parent.expression
     if not is_later_branch or any(map(node.args.get, ("group", "having", "order"))):
@@ -82,19 +82,19 @@ def _has_unused_names(node: exp.Select) -> bool:
     return len(node.expressions) <= _MAX_SEARCHED_ITEMS and not any(item.find(exp.Query) for item in node.expressions)
 
 
-def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[list[BoundExpr], list[OutputColumn]]:
+def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[list[Expr], list[OutputColumn]]:
     """Bind `scope.entries`, and make their aliases visible to the later clauses."""
-    context, items, columns, aliases = queries.context, [], [], dict[str, BoundExpr]()
+    context, items, columns, aliases = queries.context, [], [], dict[str, Expr]()
     scope.clause = "field list"
     has_window = any(map(contains_window, node.expressions))
     is_stored = context.plan_ctx.stores_values and node is queries.top
-    is_exact = bool(node.meta.get("merged") or node.meta.get(EXACT)) or is_stored
+    is_exact = bool(MERGED.get(node) or EXACT.get(node)) or is_stored
     repeated = {} if scope.group is None else scope.group.repeated
     for number, (item, name, column) in enumerate(scope.entries, 1):
         scope.item_number = number
         if item is None:
             assert column is not None
-            if not node.meta.get(NAMELESS):
+            if not NAMELESS.get(node):
                 record_column_read(context.plan_ctx, column.relation, column.name, STARRED, clause=scope.clause)
             e = bind_column(context, column)
             scope.has_ungrouped_reads |= scope.group is None
@@ -112,7 +112,7 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
             ):
                 # Its columns keep their own spelling, as views do.
                 name = e.name
-            out = describe_item(name, e, merged=is_exact or EXACT in item.meta)
+            out = describe_item(name, e, merged=is_exact or EXACT.is_on(item))
             out.computed = e.origin is None and not is_column
             out.drops_enum_index = out.computed and not is_member(item)
             earlier = scope.items.get(name.lower())

@@ -6,35 +6,27 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.values.text_format import format_fitted
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.order import apply_order_and_limit, order_by_row_number
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.metadata import set_origin
-from aurora_mysql.sql.bind.output import bind_item, describe_item, unify_columns
+from aurora_mysql.sql.bind.output import bind_item, describe_item, read_columns, unify_columns
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
-from aurora_mysql.sql.bind.row_forms.conversions import convert, make_equality_key, to_double
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, python
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.queries import (
-    BoundQuery,
-    BoundSelect,
-    BoundSetOperation,
-    BoundValues,
-    ConvertedQuery,
-    DerivedUnion,
-    OutputColumn,
-)
-from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Select, SetOperation
+from aurora_mysql.sql.bound_tree.conversions import BranchConversion, needs_cast
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, BoundValues, ConvertedQuery, DerivedUnion, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
+from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 
 #: The UNION of a derived table keeps the order of at most this many branches.
 _MAX_ORDERED_BRANCHES = 64
+#: The columns of each branch.
+_Sides = Sequence[Sequence[OutputColumn]]
 
 
-def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Scope | None) -> BoundQuery:
+def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Scope | None) -> Query:
     context, keeps_order = queries.context, queries.keeps_order(node)
     context.has_set_operation = True
     # Long UNIONs come as deep left-leaning trees: the left spine is walked without recursion.
@@ -51,64 +43,59 @@ def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Sco
     if keeps_order:
         queries.ordered.update(id(unwrap(one)) for one in (*nodes, *spine))
     branches = [queries.query(one, parent) for one in nodes]
+    sides = [branch.columns for branch in branches]
     if _is_uniform_union(spine):
-        return apply_order_and_limit(queries, _combine(context, node, branches, keeps_order=keeps_order), node, parent)
+        return apply_order_and_limit(queries, _combine(context, node, branches, sides, keeps_order), node, parent)
     # Cast the first branch directly to the common type. Casting pair by pair would lose digits.
-    columns = unify_branches(context, branches)
-    for column, own in zip(columns, branches[0].columns, strict=True):
+    columns = unify_sides(context, sides)
+    for column, own in zip(columns, sides[0], strict=True):
         column.nullable = own.nullable
-    query: BoundQuery = ConvertedQuery(columns, convert_branch(branches[0], columns), branches[0])
-    for level, side in zip(levels, branches[1:], strict=True):
-        combined = _combine(context, level, [query, side], keeps_order=keeps_order)
+    query = convert_branch(branches[0], columns)
+    for level, branch in zip(levels, branches[1:], strict=True):
+        combined = _combine(context, level, [query, branch], [columns, branch.columns], keeps_order)
         query = apply_order_and_limit(queries, combined, level, parent)
+        columns = query.columns
     return query
 
 
-def unify_branches(context: BindContext, branches: Sequence[BoundQuery]) -> list[OutputColumn]:
-    first = branches[0].columns
-    if any(len(branch.columns) != len(first) for branch in branches):
+def unify_sides(context: BindContext, sides: _Sides) -> list[OutputColumn]:
+    first = sides[0]
+    if any(len(side) != len(first) for side in sides):
         raise mysql_error(ER.WRONG_NUMBER_OF_COLUMNS_IN_SELECT)
-    return [unify_columns(context.plan_ctx, c.name, [q.columns[at] for q in branches]) for at, c in enumerate(first)]
+    return [unify_columns(context.plan_ctx, c.name, [side[at] for side in sides]) for at, c in enumerate(first)]
 
 
 def _combine(
-    context: BindContext, node: exp.SetOperation, branches: list[BoundQuery], *, keeps_order: bool
-) -> BoundQuery:
-    columns, is_distinct = unify_branches(context, branches), bool(node.args.get("distinct"))
+    context: BindContext, node: exp.SetOperation, branches: list[Query], sides: _Sides, keeps_order: bool
+) -> Query:
+    columns = unify_sides(context, sides)
     for at, column in enumerate(columns if node.key != "union" else ()):
-        column.nullable = all(
-            one.columns[at].nullable for one in (branches if node.key == "intersect" else branches[:1])
-        )
-    row, converted = CurrentRow("", len(columns)), tuple(convert_branch(branch, columns) for branch in branches)
-    row_form = SetOperation(node.key, is_distinct, converted, row, make_row_keys(row, columns))
-    return BoundSetOperation(columns, row_form, node.key, is_distinct, branches, keeps_order=keeps_order)
+        column.nullable = all(side[at].nullable for side in (sides if node.key == "intersect" else sides[:1]))
+    return SetOperation(
+        columns=columns,
+        operator=node.key,
+        branches=[convert_branch(branch, columns) for branch in branches],
+        distinct_count=len(branches) if node.args.get("distinct") else 0,
+        keeps_order=keeps_order,
+    )
 
 
-def _unite_derived(context: BindContext, levels: list[exp.SetOperation], branches: list[BoundQuery]) -> BoundQuery:
-    columns = unify_branches(context, branches)
+def _unite_derived(context: BindContext, levels: list[exp.SetOperation], branches: list[Query]) -> Query:
+    columns = unify_sides(context, [branch.columns for branch in branches])
+    converted = [convert_branch(branch, columns) for branch in branches]
     # DISTINCT also applies to the branches before it.
     count = max((at + 2 for at, level in enumerate(levels) if level.args.get("distinct")), default=0)
-    return DerivedUnion(columns, unite_rows(branches, columns, count), branches, count, has_sort_keys=True)
+    return DerivedUnion(columns=columns, operator="union", branches=converted, distinct_count=count, has_sort_keys=True)
 
 
-def unite_rows(branches: Sequence[BoundQuery], columns: Sequence[OutputColumn], count: int) -> tree.Query:
-    """Return the row form of a union in which DISTINCT applies to the first `count` branches."""
-    parts = [convert_branch(branch, columns) for branch in branches]
-    if count:
-        row = CurrentRow("", len(columns))
-        parts[:count] = [SetOperation("union", True, tuple(parts[:count]), row, make_row_keys(row, columns))]
-    return SetOperation("union", False, tuple(parts), CurrentRow("", len(columns)), ()) if parts[1:] else parts[0]
-
-
-def bind_values(queries: QueryBinder, node: exp.Values, parent: Scope | None) -> BoundQuery:
+def bind_values(queries: QueryBinder, node: exp.Values, parent: Scope | None) -> Query:
     scope = Scope(parent=parent, database=queries.database)
     rows = [_bind_row(queries.binder, row, scope) for row in node.expressions]
     if any(len(row.columns) != len(rows[0].columns) for row in rows):
         raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, 2)
-    columns = unify_branches(queries.context, rows)
-    converted = tuple(convert_branch(row, columns) for row in rows)
-    row_form = SetOperation("union", False, converted, CurrentRow("", len(columns)), ())
-    return apply_order_and_limit(queries, BoundValues(columns, row_form, rows), node, parent)
+    columns = unify_sides(queries.context, [row.columns for row in rows])
+    values = BoundValues(columns=columns, operator="union", branches=[convert_branch(row, columns) for row in rows])
+    return apply_order_and_limit(queries, values, node, parent)
 
 
 def _bind_row(binder: Binder, node: exp.Expression, scope: Scope) -> BoundSelect:
@@ -125,37 +112,21 @@ def _bind_row(binder: Binder, node: exp.Expression, scope: Scope) -> BoundSelect
     columns = [describe_item(f"column_{position}", e) for position, e in enumerate(items)]
     for e, column in zip(items, columns, strict=True):
         set_origin(column, e, None, is_materialized=True)
-    row_form = Select(items=tuple(map(bind_item, items, columns)))
-    return BoundSelect(columns, row_form, reads=row_form, items=items)
+    return BoundSelect(columns=columns, items=tuple(map(bind_item, items, columns)))
 
 
-def convert_branch(query: BoundQuery, columns: Sequence[OutputColumn]) -> tree.Query:
-    """Return the row form of a branch whose values have the types of `columns`."""
-    source = DerivedSource("", query.row_form, len(columns))
-    values = [tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(query.columns)]
-    try:
-        items = tuple(map(_convert_value, values, query.columns, columns))
-    except NoRowFormError:
-        return UNSUPPORTED_QUERY
-    if any(column.numeric_width and value.type.kind == "double" for value, column in zip(values, columns, strict=True)):
-        return UNSUPPORTED_QUERY
-    if all(item is value for item, value in zip(items, values, strict=True)):
-        return query.row_form
-    return Select(sources=source, input_order=(order_by_row_number(source),), items=items)
-
-
-def _convert_value(value: tree.Expr, column: OutputColumn, target: OutputColumn) -> tree.Expr:
-    """Convert the `value` of a branch's `column` as `cast_columns` does."""
-    if target.float_chars and value.type.kind == "float":
-        return tree.PythonCall(target.type, (to_double(value),), function=python(format_fitted, target.float_chars))
-    value = convert(value, target.type)
-    if column.needs_padding(target):
-        return tree.PythonCall(target.type, (value,), function=python(bytes.ljust, target.padded_bytes, b"\0"))
-    return value
-
-
-def make_row_keys(row: CurrentRow, columns: Sequence[OutputColumn]) -> tuple[tree.Expr, ...]:
-    return tuple(make_equality_key(tree.ColumnRef(c.type, source=row, position=at)) for at, c in enumerate(columns))
+def convert_branch(query: Query, columns: list[OutputColumn]) -> Query:
+    """Return the rows of a branch with values of the types of `columns`."""
+    pairs = enumerate(zip(query.columns, columns, strict=True))
+    changed = [at for at, (own, target) in pairs if needs_cast(own.type, target.type) or own.needs_padding(target)]
+    if not changed:
+        return query
+    source = DerivedSource("", query, len(columns))
+    items = read_columns(source, query.columns)
+    for at in changed:
+        is_padded = query.columns[at].needs_padding(columns[at])
+        items[at] = BranchConversion(columns[at].type, (items[at],), column=columns[at], is_padded=is_padded)
+    return ConvertedQuery(columns=columns, sources=source, input_order=(order_by_row_number(source),), items=items)
 
 
 def _is_short_plain_union(spine: list[exp.SetOperation]) -> bool:

@@ -6,16 +6,16 @@ of the whole expression. A view or derived table that it merges is no such table
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from sqlglot import exp
 
 from aurora_mysql.sql.bind.output import EXACT, RETURNED
-from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.analysis import is_random
-from aurora_mysql.sql.bound_tree.expressions import get_shown_text
-from aurora_mysql.sql.bound_tree.queries import BoundSelect
-from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.conversions import make_text
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, Select
 from aurora_mysql.sql.plan.dependencies import VOLATILE
 from aurora_mysql.sql.plan.joins import AccessPlanner
 
@@ -23,29 +23,29 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 def _is_returned(node: exp.Expression) -> bool:
     """Return True if the rows of the outermost query go to the client directly, and not to variables or a buffer."""
     modifiers = [str(modifier).upper() for modifier in node.args.get("operation_modifiers") or []]
-    return bool(node.meta.get(RETURNED)) and not node.meta.get(EXACT) and "SQL_BUFFER_RESULT" not in modifiers
+    return bool(RETURNED.get(node)) and not EXACT.get(node) and "SQL_BUFFER_RESULT" not in modifiers
 
 
-def select_shown_texts(select: BoundSelect, node: exp.Select, planner: AccessPlanner) -> None:
-    """Set `select.shown_texts`, and put the texts into its row form."""
-    positions = [at for at, e in enumerate(select.items) if e.branch_scale is not None and e.branch_scale.is_shown]
+def select_shown_texts(
+    select: BoundSelect, written: Sequence[Expr], node: exp.Select, planner: AccessPlanner
+) -> BoundSelect:
+    """Return `select` with the `shown_texts` of its `written` items."""
+    positions = [at for at, e in enumerate(written) if e.branch_scale is not None and e.branch_scale.is_shown]
     is_merged = select.is_derived and not select.materialized and node.args.get("from_") is not None
     if not positions or not (is_merged or (select.is_top and _is_returned(node))):
-        return
-    reads, items = select.reads, list(select.reads.items)
+        return select
+    items = list(select.items)
     # The text repeats the conditions, which must agree with those of the number.
-    select.shown_texts = [
-        at for at in positions if not is_random(select.items[at]) and not _is_materialized(items[at], reads, planner)
-    ]
-    for at in select.shown_texts:
+    shown = [at for at in positions if not is_random(written[at]) and not _is_materialized(items[at], select, planner)]
+    for at in shown:
         if is_merged:
-            items.append(get_shown_text(select.items[at]))
+            items.append(make_text(written[at]))
         else:
-            items[at] = get_shown_text(select.items[at])
-    select.row_form = select.reads = replace(reads, items=tuple(items))
+            items[at] = make_text(written[at])
+    return replace(select, items=items, shown_texts=shown)
 
 
-def _is_materialized(item: tree.Expr, select: Select, planner: AccessPlanner) -> bool:
+def _is_materialized(item: Expr, select: Select, planner: AccessPlanner) -> bool:
     """Return True if MySQL would store the item in a temporary table. Its optimizer may choose another plan."""
     if select.distinct or select.windows:
         return True

@@ -9,28 +9,33 @@ from __future__ import annotations
 from dataclasses import replace
 
 from aurora_mysql.sql.bound_tree.analysis import is_same_value
-from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.type_rules.collations import is_implicit_collation
 
 
-def strip_conversions(e: BoundExpr) -> BoundExpr:
+def strip_conversions(e: Expr) -> Expr:
     """Return `e` without the outer calls that don't change the value."""
-    while e.args and _returns_argument(e):
-        e = e.args[-1 if e.operation == "name_const" else 0]
+    while e.operands and _returns_argument(e):
+        e = e.operands[-1 if e.operation == "name_const" else 0]
     return e
 
 
-def is_equivalent(a: BoundExpr, c: BoundExpr) -> bool:
+def is_equivalent(a: Expr, c: Expr) -> bool:
     """Return True if the two differ at most in calls that don't change a value."""
     a, c = strip_conversions(a), strip_conversions(c)
-    if not a.args or (a.operation, a.type.kind, len(a.args)) != (c.operation, c.type.kind, len(c.args)):
+    first = a.operands
+    second = c.operands
+    if not first or (a.operation, a.type.kind, len(first)) != (c.operation, c.type.kind, len(second)):
         return is_same_value(a, c)
     t = a.type if isinstance(a, BoundCast) else c.type  # other types follow from the arguments
-    return all(map(is_equivalent, a.args, c.args)) and is_same_value(replace(a, args=c.args, type=t), c)
+    return all(map(is_equivalent, first, second)) and is_same_value(replace(a, args=c.args, type=t), c)
 
 
-def _returns_argument(e: BoundExpr) -> bool:
-    t, given, others = e.type, e.args[0].type, e.args[1:]
+def _returns_argument(e: Expr) -> bool:
+    first, *others = e.operands
+    t = e.type
+    given = first.type
     is_unsigned = given.kind in ("uint", "bit") or (given.integral and bool(given.declared and given.declared.unsigned))
     match e.operation:
         case "any_value" | "name_const" | "group_key" | "grouped_column":

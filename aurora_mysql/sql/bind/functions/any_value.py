@@ -7,13 +7,13 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.functions.calls import binds_syntax
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Grouping, Scope
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window
 
 
 @binds_syntax("any_value")
-def _bind_any_value(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+def _bind_any_value(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     argument = node.expressions[0]
     is_per_group = scope.group is not None and scope.aggregates_allowed and not scope.aggregate_depth
     reads_rows = is_per_group and not (contains_aggregate(argument) or contains_window(argument))
@@ -29,8 +29,8 @@ def _bind_any_value(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundE
         for group in groups:
             group.strict = True
     if reads_rows:
-        return BoundAggregate("any_value", e.type, (e,), block=scope.block, row_form=get_operand(e))
-    return BoundExpr("any_value", e.type, (e,), row_form=get_operand(e))
+        return BoundAggregate(e.type, (e,), operation="any_value", block=scope.block, keeps_value=True)
+    return Expr(e.type, (e,), operation="any_value", keeps_value=True)
 
 
 def _find_strict_groups(scope: Scope | None) -> list[Grouping]:

@@ -10,26 +10,23 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.core.programs.operands import TextMode
 from aurora_mysql.engine.inverted_indexes import STORED_NGRAM_SIZE, get_text_collation
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_syntax
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_text
-from aurora_mysql.sql.bind.row_forms.nodes import require
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
+from aurora_mysql.sql.bound_tree.calls import IndexLookup
+from aurora_mysql.sql.bound_tree.conversions import make_text
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
-from aurora_mysql.sql.bound_tree.relations import RelationColumn
-from aurora_mysql.sql.bound_tree.tree import Expr, IndexLookup, PythonFunction
+from aurora_mysql.sql.bound_tree.index_searches import BoundMatch, TextSearch
+from aurora_mysql.sql.bound_tree.relations import RelationColumn, Source
 from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.fulltext import name_search, parse_search
 
 
-def _find_index(values: Sequence[BoundExpr], count: int) -> tuple[Table, Index]:
+def _find_index(values: Sequence[Expr], count: int) -> tuple[Table, Index]:
     """Raises 1191 unless a FULLTEXT index has exactly these columns, and 1210 unless all `count` are of one table."""
-    values = [e.args[0] if isinstance(e, GroupedColumn) else e for e in values]
+    values = [e.column if isinstance(e, GroupedColumn) else e for e in values]
     columns = [e.origin for e in values if isinstance(e.origin, RelationColumn)]
     if len(columns) < count:
         raise mysql_error(ER.WRONG_ARGUMENTS, "MATCH")
@@ -48,7 +45,7 @@ def _find_index(values: Sequence[BoundExpr], count: int) -> tuple[Table, Index]:
 
 
 @binds_syntax("match")
-def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> BoundExpr:
+def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> Expr:
     """Raises as :func:`_find_index` does, 1210 unless the search string is a constant, and 1064 if it is invalid."""
     args = [binder.bind(item, scope) for item in node.expressions if isinstance(item, exp.Column)]
     table, index = _find_index(args, len(node.expressions))
@@ -61,22 +58,12 @@ def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> BoundEx
     args.append(string := binder.bind(node.this, scope))
     if isinstance(string.value, str):
         parse_search(search, string.value)  # DuckDB would notice only if the table has a row
-    e = BoundMatch("match", types.DOUBLE, args, table=table, index=index, mode=mode, ngram_size=size, search=search)
+    e = BoundMatch(types.DOUBLE, args, operation="match", table=table, index=index, mode=mode, search=search)
+    if any(isinstance(owner, Source) for owner, _ in Dependencies().find(string)):
+        raise mysql_error(ER.WRONG_ARGUMENTS, "AGAINST")  # A subquery reads the outer row.
+    if size in (0, STORED_NGRAM_SIZE):
+        words = TextSearch(types.INT, (make_text(string),), table=table, index=index, mode=mode, search=search)
+        e.lookups = (IndexLookup(args[0], index, "words", words),)
     if scope.clause == "where clause" and scope.relevance is None:
         scope.relevance = e
-    return binder.add_row_form(e, _build_match)
-
-
-def _build_match(_: BindContext, match: BoundMatch) -> Expr:
-    """Raises 1210 if a subquery in AGAINST reads the outer row."""
-    (*columns, string), name = match.values, match.search
-    inputs = Dependencies().find(string)
-    if any(isinstance(owner, tree.Source) for owner, _ in inputs):
-        raise mysql_error(ER.WRONG_ARGUMENTS, "AGAINST")
-    require(match.ngram_size in (0, STORED_NGRAM_SIZE))
-    refusal = PythonFunction(lambda _, text: parse_search(name, text))
-    search = tree.TextSearch(
-        types.INT, (to_text(string),), table=match.table, index=match.index, mode=match.mode, refusal=refusal
-    )
-    relevance = tree.Relevance(types.DOUBLE, (search, *columns))
-    return tree.Indexable(types.DOUBLE, (relevance,), lookups=(IndexLookup(columns[0], match.index, "words", search),))
+    return e

@@ -7,56 +7,37 @@ from functools import partial
 
 from sqlglot import exp
 
-from aurora_mysql.core.programs import opcodes
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_double, to_int
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.calls import FunctionCall, PythonCall, SessionValue
+from aurora_mysql.sql.bound_tree.conversions import make_double
 from aurora_mysql.sql.bound_tree.effects import SessionCall, SessionFunction
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr, Relabel, make_constant
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
-from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import SessionRowCall, sleep
 from aurora_mysql.sql.functions.scalar.information import SESSION_CALLS, SESSION_VALUES, default_of, store_insert_id
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.literals import string_double
 
-_OPCODES = {
-    "found_rows": opcodes.Session.FOUND_ROWS,
-    "last_insert_id": opcodes.Session.LAST_INSERT_ID,
-    "row_count": opcodes.Session.ROW_COUNT,
-    "connection_id": opcodes.Session.CONNECTION_ID,
-    "current_user": opcodes.Session.CURRENT_USER,
-    "database": opcodes.Session.DATABASE,
-    "user": opcodes.Session.USER,
-    "ps_current_thread_id": opcodes.Session.CONNECTION_ID,
-}
 
-
-def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> BoundExpr:
-    result = bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
-    if e.operation in _OPCODES:
-        fallback = PythonFunction(lambda run: read(run.ctx))
-        result.row_form = tree.Call(e.type, opcode=_OPCODES[e.operation], fallback=fallback)
-    return result
+def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> SessionValue:
+    return bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
 
 
 @binds_call(*SESSION_VALUES)
-def _bind_value(binder: Binder, e: FunctionCall) -> BoundExpr:
+def _bind_value(binder: Binder, e: FunctionCall) -> Expr:
     reader, is_system_constant = SESSION_VALUES[e.operation]
     plan_ctx = binder.context.plan_ctx
     if e.operation == "current_user" and (definer := plan_ctx.needs.security_ctx.account) is not None:
-        account = "@".join(definer)
-        result: BoundExpr = bind_session_value(e.operation, lambda *_: account, e.type)
-        result.row_form = tree.Constant(e.type, value=account)
+        result: Expr = Relabel(e.type, (make_constant("@".join(definer)),), operation=e.operation, has_literals=True)
     else:
         result = _bind_read(e, reader(plan_ctx))
     result.is_system_constant = is_system_constant
@@ -69,12 +50,9 @@ def _add_row_call(context: BindContext, e: FunctionCall, run: SessionFunction) -
     context.stored_calls.append(SessionRowCall(run))
 
 
-def _call_from_row_program(
-    e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Value]]
-) -> BoundExpr:
+def _call_from_row_program(e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Value]]) -> Expr:
     function = PythonFunction(lambda run, *values: call(None, run.ctx, list(values)), may_wait=True)
-    e.row_form = tree.PythonCall(e.type, tuple(operands), function=function, is_stateful=True)
-    return e
+    return PythonCall(e.type, operands, operation=e.operation, function=function, is_stateful=True)
 
 
 async def _store_for_row(_: Engine | None, ctx: SessionContext, values: list[int | None]) -> int | None:
@@ -83,31 +61,16 @@ async def _store_for_row(_: Engine | None, ctx: SessionContext, values: list[int
 
 
 @binds_call("last_insert_id")
-def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> Expr | None:
     """With an argument, the function returns it and stores it as if it had been generated."""
     if not e.args:
         result = _bind_read(e, lambda ctx: ctx.last_insert_id)
-        if binder.state is not None and binder.state.stores_insert_id:
-            read = PythonFunction(lambda run: run.ctx.last_insert_id)
-            result.row_form = tree.PythonCall(e.type, function=read, is_stateful=True)
+        result.is_stateful = binder.state is not None and binder.state.stores_insert_id
         return result
+    e.is_stateful = True
     if not isinstance(e.args[0].constant, int):
         _add_row_call(binder.context, e, _store_for_row)
     return None
-
-
-@row_rule("last_insert_id")
-def _build_last_insert_id(_: BindContext, e: FunctionCall) -> Expr:
-    def store(run: Run, value: int | None) -> int | None:
-        return store_insert_id(run.ctx, value)
-
-    (value,) = e.values
-    return tree.PythonCall(
-        e.type, (value if value.type.integral else to_int(value),), function=PythonFunction(store), is_stateful=True
-    )
-
-
-row_rule("benchmark")(lambda _, e: tree.Constant(e.type, value=0))
 
 
 async def _sleep_for_row(_: Engine | None, ctx: SessionContext, values: list[Value]) -> int:
@@ -118,9 +81,9 @@ async def _sleep_for_row(_: Engine | None, ctx: SessionContext, values: list[Val
 
 
 @binds_call("sleep")
-def _bind_sleep(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+def _bind_sleep(binder: Binder, e: FunctionCall) -> Expr | None:
     if binder.context.written_value and e.args[0].type.numeric:
-        return _call_from_row_program(e, [to_double(e.values[0])], _sleep_for_row)
+        return _call_from_row_program(e, [make_double(e.args[0])], _sleep_for_row)
     seconds = e.args[0].constant
     if not e.args[0].is_literal or isinstance(seconds, bytes):
         _add_row_call(binder.context, e, _sleep_for_row)
@@ -134,7 +97,7 @@ def _bind_sleep(binder: Binder, e: FunctionCall) -> BoundExpr | None:
 
 
 @binds_call(*SESSION_CALLS)
-def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+def _bind_session_call(binder: Binder, e: FunctionCall) -> Expr | None:
     """The call runs once before the query, unless its arguments read rows."""
     context, function = binder.context, partial(SESSION_CALLS[e.operation], binder.context.plan_ctx.services)
 
@@ -142,17 +105,18 @@ def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
         return await function(ctx, *values)
 
     if context.written_value:
-        return _call_from_row_program(e, e.values, run)
-    if any(one.origin or isinstance(one, BoundSubquery | BoundAggregate | BoundWindow) for one in e.walk()):
+        return _call_from_row_program(e, e.args, run)
+    if any(one.origin or isinstance(one, Subquery | BoundAggregate | BoundWindow) for one in e.walk()):
         _add_row_call(context, e, run)
         return None
     context.calls.append(call := SessionCall(len(context.calls), run, e.args))
     result = bind_session_value(e.operation, call.read_result, e.type, args=e.args)
-    return result if context.runs_calls_first else binder.add_row_form(result, None)
+    result.is_volatile = not context.runs_calls_first
+    return result
 
 
 @binds_syntax("default")
-def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     if len(node.expressions) != 1 or not isinstance(node.expressions[0], exp.Column):
         raise mysql_error(ER.PARSE_ERROR, "DEFAULT", 1)
     reference = binder.bind(node.expressions[0], scope)
@@ -160,7 +124,7 @@ def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExp
     if column is None:
         raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, node.expressions[0].name)
     value = binder.bind(default_of(column), Scope())
-    return FunctionCall("default", reference.type, (value,), row_form=tree.Unsupported(reference.type))
+    return FunctionCall(reference.type, (value,), operation="default")
 
 
 @binds_call("roles_graphml")
@@ -169,7 +133,7 @@ def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
 
 
 @binds_call("values")
-def _bind_values(binder: Binder, e: FunctionCall) -> BoundExpr:
+def _bind_values(binder: Binder, e: FunctionCall) -> Expr:
     """VALUES() is NULL outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
     if len(e.args) != 1 or e.args[0].is_literal:
         raise mysql_error(ER.PARSE_ERROR, "", 1)

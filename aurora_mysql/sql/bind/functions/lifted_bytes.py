@@ -9,17 +9,18 @@ from typing import Any, NamedTuple
 
 from sqlglot import exp
 
+from aurora_mysql.sql.bind.comparisons import COMPARISONS
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import find_column
-from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.grammar.cursor import IS_BOUND
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.parentheses import row_items
 from aurora_mysql.sql.parse.rewrites.lifted_values import BOUND_HEX, INTRODUCED_HEX
 
 #: The meta key of such a call, and of the literal that is restored from it. Its value is a `LiftedBytes`.
-LIFTED_BYTES = "lifted_bytes"
+LIFTED_BYTES = MetaKey["LiftedBytes"]("lifted_bytes")
 
 
 class LiftedBytes(NamedTuple):
@@ -58,7 +59,7 @@ def find_counterpart(value: exp.Expr) -> exp.Expr | None:
 
 def is_beside_binary(context: BindContext, call: exp.Expression, scope: Scope) -> bool:
     """Return True if `call` is compared with or assigned to a binary column."""
-    if call.meta[LIFTED_BYTES].is_beside_binary:
+    if LIFTED_BYTES.read(call).is_beside_binary:
         return True
     other = find_counterpart(call)
     if not isinstance(other, exp.Column):
@@ -77,6 +78,7 @@ def restore_literal(call: exp.Expr, plan_ctx: PlanContext) -> exp.Expression:
     (digits,) = call.expressions
     plan_ctx.pin_literals(digits)
     literal = exp.HexString(this=digits.this)
-    literal.meta[LIFTED_BYTES] = lifted = call.meta[LIFTED_BYTES]
-    literal.meta[IS_BOUND] = lifted.kind == BOUND_HEX
+    lifted = LIFTED_BYTES.read(call)
+    LIFTED_BYTES.set(literal, lifted)
+    IS_BOUND.set(literal, lifted.kind == BOUND_HEX)
     return exp.Introducer(this="_binary", expression=literal) if lifted.kind == INTRODUCED_HEX else literal

@@ -15,10 +15,10 @@ from aurora_mysql.sql.bind.functions.calls import bind_call
 from aurora_mysql.sql.bind.operations.long_lists import describe_list
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr, strip_labels
 from aurora_mysql.sql.bound_tree.operators import RepeatedCall
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 
 
@@ -28,17 +28,17 @@ def is_nested_call(context: BindContext, node: exp.Anonymous) -> bool:
 
 
 def _is_list(context: BindContext, literal: exp.Expression) -> bool:
-    index = literal.meta.get("param")
+    index = PARAM.get(literal)
     return index is not None and isinstance(context.plan_ctx.params[index], tuple)
 
 
-def bind_nested_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+def bind_nested_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     """Bind a call for which `is_nested_call` is true. Raises 1235 if the levels differ in more than their values."""
     (innermost, call, numbers), plan_ctx = node.expressions, binder.context.plan_ctx
     initial = binder.bind(innermost, scope)
     t, facts = initial.type, _list_kept_facts(initial)
     lists = [describe_list(one) for one in (numbers, *call.find_all(exp.Literal)) if _is_list(binder.context, one)]
-    accumulator = BoundExpr("accumulator", t, row_form=tree.Unsupported(t), **facts)
+    accumulator = Expr(t, operation="accumulator", **facts)
     args = [accumulator, *(binder.bind(argument, scope) for argument in call.expressions[1:])]
     pinned, plan_ctx.pinned_params = plan_ctx.pinned_params, set()
     level = bind_call(binder, FUNCTIONS[str(call.this).lower()], args)
@@ -47,12 +47,13 @@ def bind_nested_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bound
     needs_values = any(one.param_index in needed or one.param_index in plan_ctx.sized_params for one in lists)
     if needs_values or level.type != t or _list_kept_facts(level) != facts:
         raise unsupported("levels that differ")
-    if t.integral and level.row_form is accumulator.row_form:  # such as ABS() of an unsigned value
+    if t.integral and strip_labels(level) is accumulator:  # such as ABS() of an unsigned value
         return initial
-    e = RepeatedCall("repeated_call", t, (initial,), level=level, accumulator=accumulator, lists=lists, **facts)
-    return binder.add_row_form(e, None)
+    return RepeatedCall(
+        t, (initial,), operation="repeated_call", level=level, accumulator=accumulator, lists=lists, **facts
+    )
 
 
-def _list_kept_facts(e: BoundExpr) -> dict[str, Any]:
+def _list_kept_facts(e: Expr) -> dict[str, Any]:
     """Return the facts about `e` that a loop's accumulator has too, unlike those of a column or a literal."""
     return {name: getattr(e, name) for name in ("explicit", "is_system_constant", "is_date_string", "may_be_time")}

@@ -4,123 +4,28 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
-from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, mysql_error, unsupported
-from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import (
-    CONVERSIONS,
-    binds_call,
-    binds_syntax,
-    build_declared,
-    call_python,
-    convert_arguments,
-    find_body,
-    make_call,
-    row_rule,
-)
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms import conversions
-from aurora_mysql.sql.bind.row_forms.casts import convert_charset
-from aurora_mysql.sql.bind.row_forms.conversions import call_udf, compute, to_int, to_number, to_text
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, require, share
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, drop_branch_text
-from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
-from aurora_mysql.sql.context.statement_values import warning_token
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SAME_STRING
-from aurora_mysql.sql.functions.scalar.formatting import NUMERAL
-from aurora_mysql.sql.functions.scalar.network import PACKED_ADDRESS
-from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
 from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, comparison_collation, derive_call_collation
-from aurora_mysql.sql.udf.registry import find_udf
-from aurora_mysql.sql.udf.size_guard import is_too_long
-
-CONVERSIONS[PACKED_ADDRESS] = lambda value: value if value.type.kind == "binary" else constant(None)
-_QUOTED = str.maketrans({"\\": "\\\\", "'": "\\'", "\0": "\\0", "\x1a": "\\Z"})
-
-
-def _to_numeral(value: Expr) -> Expr:
-    is_bits = value.type.kind == "bit" or (value.type.kind == "binary" and isinstance(value, tree.Constant))
-    return to_text(to_number(value) if is_bits else value)
-
-
-CONVERSIONS[NUMERAL] = _to_numeral
-row_rule("bin")(lambda _, e: call_udf(e.type, "my_conv", *convert_arguments(e), 10, 2))
-row_rule("oct")(lambda _, e: call_udf(e.type, "my_conv", *convert_arguments(e), 10, 8))
-row_rule("space")(lambda _, e: call(e.type, opcodes.String.REPEAT, constant(" "), to_int(e.values[0])))
-
-
-def _list_texts(e: FunctionCall) -> list[Expr]:
-    require(e.type.kind != "binary")
-    return [to_text(value) for value in e.values]
-
-
-@row_rule("concat", "concat_ws")
-def _build_concat(context: BindContext, e: FunctionCall) -> Expr:
-    name, body = e.operation, find_body(e)
-    assert body is not None
-
-    def join(run: Run, *arguments: str | None) -> object:
-        sizes = [len(text.encode()) for text in arguments if text is not None]
-        if name == "concat_ws" and arguments[0] is not None:
-            sizes[0] *= len(sizes) - 2
-        return None if is_too_long(name, sum(sizes), warning_token(run.ctx, None)) else body.call(run, *arguments)
-
-    opcode = opcodes.String.CONCAT if name == "concat" else opcodes.String.CONCAT_WS
-    return call(e.type, opcode, *convert_arguments(e), fallback=PythonFunction(join))
 
 
 @binds_call("upper", "lower")
-def _bind_case_change(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+def _bind_case_change(binder: Binder, e: FunctionCall) -> Expr | None:
     (value,) = e.args
     if value.type.kind == "binary":  # it has no letters, so it stays what it is
         facts = value.copy_facts()
         if value.origin is not None:  # a client would take the result for the table's column
             facts.update(name="", origin=None, is_implicit=True)
-        return make_call(binder, e.operation, value.type, e.args, **facts)
+        return make_call(e.operation, value.type, e.args, keeps_value=True, **facts)
     e.has_literals = True  # the result has characters that its column may lack
     return None
-
-
-@row_rule("upper", "lower")
-def _build_case_change(_: BindContext, e: FunctionCall) -> Expr:
-    (value,) = e.values
-    if (value.type.collation or "").endswith("_turkish_ci"):
-        letters = str.maketrans("i", "İ") if e.operation == "upper" else str.maketrans("I", "\u0131")
-        text = conversions.compute(e.type, lambda given: given.translate(letters), value)
-        return call_udf(e.type, f"my_{e.operation}", text)
-    return value if value.type.kind == "binary" else build_declared(e)
-
-
-@row_rule("conv")
-def _build_conv(_: BindContext, e: FunctionCall) -> Expr:
-    numeral, source, target = convert_arguments(e)
-    if e.args[0].type.kind == "bit" or e.args[0].is_hex_number:
-        # Bits have no digits to read, so the first base only has to be valid.
-        source = conversions.compute(source.type, lambda base: 10 if 2 <= abs(base) <= 36 else None, source)
-    return call_udf(e.type, "my_conv", numeral, source, target)
-
-
-# The server reads no file for a client.
-row_rule("load_file")(lambda _, e: conversions.compute(e.type, lambda _: None, *e.values))
-
-
-@row_rule("lpad", "rpad")
-def _build_padding(context: BindContext, e: FunctionCall) -> Expr:
-    body = conversions.udf(f"my_{e.operation}", warns=True)
-
-    def pad(run: tree.Run, text: str, length: int, padding: str) -> object:
-        if padding and length > MAX_UNGUARDED_PADDING:
-            raise tree.RestartInDuckDB  # only DuckDB's form checks the size of the result before building it
-        return body.call(run, text, length, padding)
-
-    opcode = opcodes.String.LPAD if e.operation == "lpad" else opcodes.String.RPAD
-    return call(e.type, opcode, *convert_arguments(e), fallback=tree.PythonFunction(pad))
 
 
 @binds_call("replace")
@@ -130,95 +35,21 @@ def _check_replace(binder: Binder, e: FunctionCall) -> None:
         comparison_collation(list(map(as_searched, e.args)), "replace", binder.context.settings.collation_connection)
 
 
-row_rule("replace")(lambda context, e: call(e.type, opcodes.String.REPLACE, *_list_texts(e)))
-row_rule("ascii")(lambda context, e: call(e.type, opcodes.String.ASCII, conversions.to_bytes(e.values[0])))
-
-
-@row_rule("ord")
-def _build_ord(_: BindContext, e: FunctionCall) -> Expr:
-    (value,) = e.values
-    if (codec := value.type.byte_codec) is not None:
-        return call_udf(e.type, "my_first_code", value, codec)
-    return call(e.type, opcodes.String.ASCII, value) if value.type.kind == "binary" else call_python(e)
-
-
 @binds_syntax("char")
-def _bind_char(binder: Binder, node: exp.Chr, scope: Scope) -> BoundExpr:
+def _bind_char(binder: Binder, node: exp.Chr, scope: Scope) -> Expr:
     codes, charset = [binder.bind(arg, scope) for arg in node.expressions], node.args.get("charset")
     if not charset:
-        return make_call(binder, "char", types.BINARY, codes, None)
+        return make_call("char", types.BINARY, codes, None)
     t = derive_converted_type(types.BINARY, charset.name)
-    return make_call(binder, "char", t, codes, charset.name, is_implicit=t.kind == "binary")
-
-
-@row_rule("char")
-def _build_char(context: BindContext, e: FunctionCall) -> Expr:
-    (charset,), join = e.keywords, find_udf("my_char")
-    function = PythonFunction(lambda _, *codes: join(*codes), is_pure=True)
-    if str(charset).lower() in WIDE_CHARSETS:  # each code is a character
-        units = (tree.PythonCall(types.BINARY, (to_int(value),), function=function) for value in e.values)
-        texts = (tree.Coalesce(e.type, (convert_charset(context, unit, charset), constant(""))) for unit in units)
-        return call(e.type, opcodes.String.CONCAT, *texts)
-    data = tree.PythonCall(types.BINARY, tuple(map(to_int, e.values)), function=function)
-    return data if e.type.kind == "binary" else convert_charset(context, data, charset)
-
-
-@row_rule("quote")
-def _build_quote(_: BindContext, e: FunctionCall) -> Expr:
-    escaped, mark = compute(e.type, lambda text: text.translate(_QUOTED), *_list_texts(e)), constant("'")
-    return tree.Coalesce(e.type, (call(e.type, opcodes.String.CONCAT, mark, escaped, mark), constant("NULL")))
-
-
-@row_rule("format")
-def _build_format(_: BindContext, e: FunctionCall) -> Expr:
-    value, decimals = e.values[0], to_int(e.values[1])
-    number = drop_branch_text(value) if value.type.kind == "wide" else to_number(value)
-    if number.type.kind == "double":  # it is rounded half to even first
-        number = call_udf(types.DOUBLE, "my_round_double", number, compute(types.INT, max, decimals, constant(0)), 1)
-    names = (tree.Coalesce(types.STRING, (to_text(one), constant("NULL"))) for one in e.values[2:])
-    locales = (call_udf(types.STRING, "my_known_locale", name, warns=True) for name in names)
-    return share([decimals], call_udf(e.type, "my_format", conversions.to_stored_text(number), decimals, *locales))
-
-
-@row_rule("st_geohash")
-def _build_geohash(_: BindContext, e: FunctionCall) -> Expr:
-    *point, length = e.values
-    coordinates = map(conversions.to_bytes if len(point) == 1 else conversions.to_double, point)
-    return call_udf(e.type, "my_spatial_varchar", e.operation, *coordinates, to_int(length))
+    return make_call("char", t, codes, charset.name, is_implicit=t.kind == "binary")
 
 
 @binds_syntax("trim")
-def _bind_trim(binder: Binder, node: exp.Trim, scope: Scope) -> BoundExpr:
+def _bind_trim(binder: Binder, node: exp.Trim, scope: Scope) -> Expr:
     args = [binder.bind(arg, scope) for arg in FUNCTIONS["trim"].argument_nodes(node)]
     check_mix(binder.context.settings, args[::-1], "trim")
     t = derive_call_collation(binder.context.settings, args[:1], SAME_STRING(args), None).type
-    return make_call(binder, "trim", t, args, str(node.args.get("position") or "BOTH").upper())
-
-
-@row_rule("trim", "ltrim", "rtrim")
-def _build_trim(context: BindContext, e: FunctionCall) -> Expr:
-    value, *removed = _list_texts(e)
-    side = {"ltrim": "LEADING", "rtrim": "TRAILING"}.get(e.operation) or e.keywords[0]
-    opcode = opcodes.String.trim(side != "TRAILING", side != "LEADING")
-    return call(e.type, opcode, value, *(removed or [constant(" ")]))
-
-
-@row_rule("elt")
-def _build_elt(context: BindContext, e: FunctionCall) -> Expr:
-    number = to_int(e.values[0])
-    branches = (
-        part
-        for at, text in enumerate(_list_texts(e)[1:], 1)
-        for part in (tree.Comparison(types.BOOL, (number, constant(at)), operator="="), text)
-    )
-    return share([number], tree.Case(e.type, (*branches, constant(None))))
-
-
-@row_rule("hex")
-def _build_hex(context: BindContext, e: FunctionCall) -> Expr:
-    if (value := e.values[0]).type.numeric:
-        return compute(e.type, "{:X}".format, conversions.to_bits(value if value.type.integral else to_int(value)))
-    return call(e.type, opcodes.String.HEX, conversions.to_bytes(e.values[0]))
+    return make_call("trim", t, args, str(node.args.get("position") or "BOTH").upper())
 
 
 @binds_call("aes_encrypt", "aes_decrypt")
@@ -227,10 +58,3 @@ def _check_aes(binder: Binder, e: FunctionCall) -> None:
         raise unsupported("key derivation functions")
     if len(e.args) < 3 and not binder.context.settings.block_encryption_mode.endswith("-ecb"):
         raise mysql_error(ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT, e.operation)
-
-
-@row_rule("aes_encrypt", "aes_decrypt")
-def _build_aes(context: BindContext, e: FunctionCall) -> Expr:
-    mode, (data, key, *vector) = context.settings.block_encryption_mode, convert_arguments(e)
-    # ECB ignores the vector, even if it is NULL.
-    return call_udf(e.type, f"my_{e.operation}", data, key, "" if mode.endswith("-ecb") else vector[0], mode)

@@ -1,1 +1,1 @@
-"""One rule for each operator, which binds its operands, derives its type and adds its row form."""
+"""One rule for each operator, which binds its operands and derives its type."""

@@ -4,61 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
-from typing import Protocol
 
 from sqlglot import exp
 
-from aurora_mysql.core.programs import opcodes
-from aurora_mysql.core.programs.operands import AggregateFunction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import normalize_names
 from aurora_mysql.sql.bind.names import find_owner, position_of
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_bits
-from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms import conversions
-from aurora_mysql.sql.bind.row_forms.conversions import make_equality_key, make_order_term, to_displayed, to_text, udf
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, failure, require
 from aurora_mysql.sql.bind.scope import Grouping, Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, drop_branch_text, get_operand
-from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat, RollupFlags, SortItem
-from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, OrderTerm
+from aurora_mysql.sql.bound_tree.conversions import make_displayed, make_equality_key, make_number, make_text_sort_key
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, GroupConcat, RollupFlags, make_order_term
 from aurora_mysql.sql.functions.aggregates import call_name, contains_window
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.aggregates import derive_aggregate_type
 from aurora_mysql.sql.type_rules.collations import check_mix, inherit_collation
-from aurora_mysql.sql.type_rules.types import SqlType
-
-_BIT_AGGREGATES: dict[str, AggregateFunction] = {"bit_and": "bit_and", "bit_or": "bit_or", "bit_xor": "bit_xor"}
-_VARIANCES: dict[str, AggregateFunction] = {
-    "std": "var_pop",
-    "stddev": "var_pop",
-    "stddev_pop": "var_pop",
-    "variance": "var_pop",
-}
-_VARIANCES |= {"var_pop": "var_pop", "stddev_samp": "var_samp", "var_samp": "var_samp"}
 
 
-class Maker(Protocol):
-    """Adds an aggregate of `value` to a query's groups or windows, and returns its result."""
-
-    def __call__(
-        self,
-        t: SqlType,
-        value: Expr,
-        function: AggregateFunction,
-        distinct: tuple[Expr, ...] = (),
-        order: tuple[OrderTerm, ...] = (),
-    ) -> Expr: ...
-
-
-def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
+def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
     """Bind an aggregate or GROUPING(). Raises 1111 where aggregates are not allowed."""
     if call_name(node) == "grouping":
         return _bind_rollup_flags(binder.context, node, scope)
@@ -87,23 +55,11 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
     if declared is not None and declared.zerofill and _groups_in_temporary_table(scope.group):
         e.type = e.args[0].type  # That table copies the column's definition.
     e.has_only_outer_columns = scope.parent is not None and _reads_only_outer_values(e, scope)
-    if is_outer and scope.group is not None and scope.group.implicit:
-        # Without GROUP BY, the items before a subquery that aggregates the outer rows were not checked.
-        return binder.add_row_form(e, None)
-
-    def make(
-        t: SqlType,
-        value: Expr,
-        function: AggregateFunction,
-        distinct: tuple[Expr, ...] = (),
-        order: tuple[OrderTerm, ...] = (),
-    ) -> Expr:
-        scope.aggregates.append(
-            Aggregate(t, (value,), block=scope.block, function=function, distinct=distinct, order=order)
-        )
-        return scope.aggregates[-1]
-
-    return binder.add_row_form(e, lambda _, e: compute_aggregate(e, e.values, make))
+    # Without GROUP BY, the items before a subquery that aggregates the outer rows were not checked. The row executor
+    # computes no aggregate that its block doesn't list.
+    if not (is_outer and scope.group is not None and scope.group.implicit):
+        scope.aggregates.append(e)
+    return e
 
 
 def _groups_in_temporary_table(group: Grouping | None) -> bool:
@@ -129,17 +85,13 @@ def check_no_window(node: exp.Expression) -> None:
         )
 
 
-def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope) -> BoundExpr:
+def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope) -> Expr:
     context.pin_literals(node)
-    numbers, result = _find_rollup_keys(node, scope), constant(0)
+    numbers = _find_rollup_keys(node, scope)
     for position, argument in enumerate(node.expressions, 1):
         if argument.find(exp.From):  # MySQL takes no two subqueries for equal.
             context.warn_extension(mysql_error(ER.FIELD_IN_GROUPING_NOT_GROUP_BY, position))
-    for number in numbers:
-        flag = tree.RollupKey(types.INT, block=scope.block, number=number, is_flag=True)
-        shifted = call(types.INT, opcodes.Arithmetic.SHIFT_LEFT, result, constant(1))
-        result = call(types.INT, opcodes.Arithmetic.BIT_OR, shifted, flag)
-    return RollupFlags("grouping", types.INT, block=scope.block, numbers=numbers, row_form=result)
+    return RollupFlags(types.INT, operation="grouping", block=scope.block, numbers=numbers)
 
 
 def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
@@ -167,7 +119,7 @@ def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
 
 
 def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> BoundAggregate:
-    """Bind the call without checking where it stands, and without a row form."""
+    """Bind the call without checking where it stands."""
     if isinstance(node, exp.GroupConcat):
         return _bind_group_concat(binder, node, scope)
     name, settings = call_name(node), binder.context.settings
@@ -175,19 +127,29 @@ def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> B
     is_distinct = bool(arguments) and isinstance(arguments[0], exp.Distinct)
     arguments = arguments[0].expressions if is_distinct else arguments
     if name == "count" and len(arguments) == 1 and isinstance(arguments[0], exp.Star):
-        return BoundAggregate(name, types.INT, block=scope.block, is_distinct=is_distinct)
+        return BoundAggregate(types.INT, operation=name, block=scope.block, is_distinct=is_distinct)
     if len(arguments) != 1 + (name == "json_objectagg") and not (name == "count" and is_distinct):
         raise mysql_error(ER.PARSE_ERROR, ")", 1)
     args = [binder.bind(argument, scope) for argument in arguments]
     if name in ("min", "max") and args[0].type.conflict:
         check_mix(settings, args * 2, name)
     if name.startswith("bit_"):
-        args = [prepare_bits(binder, args[0])]
+        args = [prepare_bits(args[0])]
     t = derive_aggregate_type(settings, name, args[0])
-    return BoundAggregate(name, t, args, block=scope.block, is_distinct=is_distinct)
+    keys = _make_keys(name, args) if is_distinct or name in ("min", "max") else ()
+    return BoundAggregate(t, args, operation=name, block=scope.block, is_distinct=is_distinct, keys=keys)
 
 
-def _bind_bits_as_number(binder: Binder, e: BoundExpr) -> BoundExpr:
+def _make_keys(name: str, args: Sequence[Expr]) -> Sequence[Expr]:
+    """Return the values that DISTINCT, MIN or MAX compares."""
+    if name == "count":
+        return [make_equality_key(make_displayed(e)) for e in args]
+    if name in ("min", "max"):
+        return (make_text_sort_key(args[0]),)
+    return (make_number(args[0]),) if name in ("sum", "avg") else ()
+
+
+def _bind_bits_as_number(binder: Binder, e: Expr) -> Expr:
     return bind_cast_to(binder, e, exp.DataType(this=exp.DType.UBIGINT))
 
 
@@ -206,77 +168,20 @@ def _bind_group_concat(binder: Binder, node: exp.GroupConcat, scope: Scope) -> G
     for one in ordered:
         position = position_of(context, unwrap_scalar(one.this), len(items), "order clause")
         key = binder.bind(one.this, scope) if position is None else items[position]
-        order.append(SortItem(key, bool(one.args.get("desc"))))
+        order.append(make_order_term(key, descends=bool(one.args.get("desc"))))
     if order or is_distinct:  # MySQL reads a BIT column as a number only if it sorts the values.
         items = [_bind_bits_as_number(binder, e) if e.type.kind == "bit" and e.type.declared else e for e in items]
     result = inherit_collation(context.settings, items, types.STRING)
     return GroupConcat(
-        "group_concat",
         result.type,
         [*items, *(one.value for one in order)],
+        operation="group_concat",
         block=scope.block,
         is_distinct=is_distinct,
+        keys=list(map(make_equality_key, items)) if is_distinct else (),
         width=len(items),
         order=order,
         separator=separator if isinstance(separator, bytes) else str(separator),
         max_bytes=min(context.settings.group_concat_max_len, 2**31 - 2),
         **result.copy_facts(),
     )
-
-
-def make_order_terms(order: Sequence[SortItem]) -> tuple[OrderTerm, ...]:
-    return tuple(make_order_term(get_operand(value), descends=descends) for value, descends in order)
-
-
-def compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], make: Maker) -> Expr:
-    """Return the row form of an aggregate whose arguments have the row forms `values`."""
-    if isinstance(e, GroupConcat):
-        return _compute_group_concat(e, values[: e.width], make)
-    name, t, is_distinct, values = e.operation, e.type, e.is_distinct, values or [constant(1)]
-    value = values[0]
-    if name == "count":
-        return make(
-            t, value, "count", distinct=tuple(make_equality_key(to_displayed(one)) for one in values if is_distinct)
-        )
-    if name in ("min", "max"):
-        return make(t, value, "first", order=(OrderTerm(value, conversions.make_text_sort_key(value), name == "max"),))
-    if name in ("sum", "avg"):
-        number = conversions.to_number(value)
-        distinct = (number,) if is_distinct else ()
-        total = make(t if name == "sum" else number.type, number, "sum", distinct=distinct)
-        return (
-            total if name == "sum" else make_quotient(t, (total, make(types.INT, number, "count", distinct=distinct)))
-        )
-    if name in _VARIANCES:
-        variance = make(t, conversions.to_double(value), _VARIANCES[name])
-        return call(t, opcodes.Math.SQRT, variance) if name.startswith("std") else variance
-    if name in _BIT_AGGREGATES:
-        require(value.type.integral or value.type.kind == "null")
-        return make(t, conversions.to_bits(value), _BIT_AGGREGATES[name])
-    require(name in ("json_arrayagg", "json_objectagg"))
-    return _compute_json_aggregate(values, make)
-
-
-def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
-    concat = partial(call, types.JSON, opcodes.String.CONCAT)
-    element = tree.Coalesce(types.JSON, (conversions.to_json(values[-1]), constant("null")))
-    if len(values) == 1:
-        return concat(constant("["), make(types.JSON, element, {"join": ", "}), constant("]"))
-    no_key = tree.PythonCall(types.JSON, function=failure(ER.JSON_DOCUMENT_NULL_KEY))
-    member = concat(
-        tree.Coalesce(types.JSON, (conversions.to_json(to_text(values[0])), no_key)), constant(": "), element
-    )
-    document = concat(constant("{"), make(types.JSON, member, {"join": ", "}), constant("}"))
-    return tree.PythonCall(types.JSON, (document,), function=udf("my_json_normal"))
-
-
-def _compute_group_concat(e: GroupConcat, values: Sequence[Expr], make: Maker) -> Expr:
-    if not isinstance(e.separator, str):
-        raise NoRowFormError
-    texts = [to_text(drop_branch_text(value)) for value in values]
-    text = texts[0] if len(texts) == 1 else call(types.STRING, opcodes.String.CONCAT, *texts)
-    compared = values if e.is_distinct else ()
-    order = (*make_order_terms(e.order), *map(make_order_term, compared))
-    joined = make(e.type, text, {"join": e.separator}, distinct=tuple(map(make_equality_key, compared)), order=order)
-    cut = udf("my_group_cut", warns=True)
-    return call(e.type, opcodes.String.LIMIT_LENGTH, joined, constant(e.max_bytes), fallback=cut)

@@ -5,24 +5,19 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Sequence
 
-from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bind.columns import bind_column
-from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_text
-from aurora_mysql.sql.bind.row_forms.dates import find_stored_instant
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.type_rules import types
 
 #: A key in the meta of a SELECT: the positions of the result columns that TIMESTAMP columns store.
-TIMESTAMP_TARGETS = "timestamp_targets"
+TIMESTAMP_TARGETS = MetaKey[list[int]]("timestamp_targets")
 
 
-def bind_instant(binder: Binder, e: BoundExpr) -> BoundExpr:
+def bind_instant(binder: Binder, e: Expr) -> Expr:
     """Return a TIMESTAMP column as text with a UTC offset if its local time may be ambiguous, and otherwise `e`."""
     settings = binder.context.settings
     if e.operation == "column" and e.origin is not None and e.origin.instant is not None:
@@ -33,26 +28,19 @@ def bind_instant(binder: Binder, e: BoundExpr) -> BoundExpr:
         return e.args[0]  # The text of a trigger's column has an offset where it needs one.
     if e.operation != "column" or e.origin is None or not e.origin.is_converted_from_utc(settings):
         return e
-    return binder.add_row_form(BoundExpr("instant_text", types.STRING, (e,)), _make_text)
+    return Expr(types.STRING, (e,), operation="instant_text")
 
 
-def bind_instants(binder: Binder, items: Sequence[BoundExpr], scope: Scope) -> dict[int, BoundExpr]:
+def bind_instants(binder: Binder, items: Sequence[Expr], scope: Scope) -> dict[int, Expr]:
     """Return the instants of the select items that have one, by position."""
     instants = {}
     has_plain_groups = scope.group is not None and not scope.group.rollup
     for position, item in enumerate(items):
         is_grouped = has_plain_groups and isinstance(item, GroupedColumn) and item.block is scope.block
-        value = item.args[0] if is_grouped else item
+        value = item.column if is_grouped and isinstance(item, GroupedColumn) else item
         if (e := bind_instant(binder, value)) is value:
             continue
         if is_grouped:
-            e = GroupedColumn(item.operation, e.type, (e,), block=scope.block, row_form=e.row_form, is_ordered=True)
+            e = GroupedColumn(e.type, (e,), operation=item.operation, block=scope.block, is_ordered=True)
         instants[position] = e
     return instants
-
-
-def _make_text(_: BindContext, e: BoundExpr) -> tree.Expr:
-    utc = find_stored_instant(e.values[0])
-    assert utc is not None
-    offset = tree.Case(types.STRING, (to_condition(utc), constant("+00:00"), constant("")))  # A zero date has none.
-    return call(e.type, opcodes.String.CONCAT, to_text(utc), offset)

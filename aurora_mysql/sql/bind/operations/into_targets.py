@@ -11,10 +11,11 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bind.metadata import define_result_column
-from aurora_mysql.sql.bind.operations.variables import convert_variable, make_variable_read
+from aurora_mysql.sql.bind.operations.variables import convert_variable, round_variable, widen_variable
 from aurora_mysql.sql.bind.stateful import StatefulStatement
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
-from aurora_mysql.sql.bound_tree.tree import Expr, PythonCall, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.calls import PythonCall
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.functions.column_coercion import find_variable_type
 from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS, find_target_name
 from aurora_mysql.sql.result import ResultColumn, Value, drop_collation
@@ -24,24 +25,22 @@ from aurora_mysql.sql.type_rules.result_coercion import to_user_variables
 from aurora_mysql.sql.type_rules.types import SqlType
 
 
-def bind_target_read(state: StatefulStatement, node: exp.Expression, variable: BoundExpr) -> BoundExpr:
+def bind_target_read(state: StatefulStatement, node: exp.Expression, variable: Expr) -> Expr:
     """Return the value of a marked `node`. `variable` has the value from before the statement."""
     items = state.items
-    if not (earlier := [items[at] for at in node.meta[ASSIGNED_ITEMS] if at < len(items)]):
+    if not (earlier := [items[at] for at in ASSIGNED_ITEMS.read(node) if at < len(items)]):
         return variable
     item, output = earlier[-1]
     column = define_result_column(output)
-    operands = (get_row_form(item),)
-    value: Expr
     if isinstance(node, exp.Parameter):
         t = variable.type
-        value = make_variable_read(t, partial(_to_user_variable, column, t), operands, is_stateful=True)
-    else:
-        declared = find_variable_type(node) or ColumnType("json")  # A document is a plain CAST.
-        t = derive_variable_type(declared)
-        convert = partial(_to_local_variable, column, find_target_name(node) or "", declared)
-        value = PythonCall(t, operands, function=PythonFunction(convert), is_stateful=True)
-    return BoundExpr("target_read", t, row_form=value)
+        function = PythonFunction(partial(_to_user_variable, column, t))
+        value = PythonCall(widen_variable(t), (item,), operation="target_read", function=function, is_stateful=True)
+        return round_variable(value, t)
+    declared = find_variable_type(node) or ColumnType("json")  # A document is a plain CAST.
+    function = PythonFunction(partial(_to_local_variable, column, find_target_name(node) or "", declared))
+    t = derive_variable_type(declared)
+    return PythonCall(t, (item,), operation="target_read", function=function, is_stateful=True)
 
 
 def _to_user_variable(column: ResultColumn, t: SqlType, _: Run, value: Value) -> Value:

@@ -14,16 +14,16 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_bytes, to_text
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.string_mixes import find_malformed_literal
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
+from aurora_mysql.sql.bound_tree.conversions import make_bytes
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Constant, Expr, Parameter, RepeatedParameter
 from aurora_mysql.sql.functions.column_coercion import find_variable_type
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET, LITERAL_COLLATION
 from aurora_mysql.sql.parse.fingerprint import measure_literal
 from aurora_mysql.sql.parse.grammar.cursor import IS_BOUND
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -38,8 +38,8 @@ _PLAIN_OPERATIONS = (exp.Predicate, exp.Add, exp.Sub, exp.Mul, exp.Div)
 _MAX_TYPED_LITERAL_CHARS = 1 << 16
 
 
-def bind_constant(t: SqlType, value: Value) -> BoundLiteral:
-    return BoundLiteral("literal", t, value=value, row_form=tree.Constant(t, value=value))
+def bind_constant(t: SqlType, value: Value) -> Constant:
+    return Constant(t, operation="literal", value=value)
 
 
 def _bind_text(text: str, t: SqlType = types.STRING) -> BoundLiteral:
@@ -49,42 +49,41 @@ def _bind_text(text: str, t: SqlType = types.STRING) -> BoundLiteral:
 
 
 @binds(exp.Literal)
-def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> BoundExpr:
-    e = _bind_value(binder, node)
-    if REPETITION in node.meta and isinstance(value := e.row_form, tree.Parameter):
-        e.row_form = tree.RepeatedParameter(value.type, index=value.index)
-    return e
-
-
-def _bind_value(binder: Binder, node: exp.Literal) -> BoundExpr:
-    context, index, text, is_string = binder.context, node.meta.get("param"), node.this, node.is_string
-    t = SqlType("string", literal_charset=charset) if (charset := node.meta.get(LITERAL_CHARSET)) else types.STRING
-    own = node.meta.get(LITERAL_COLLATION, "")
+def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> Expr:
+    context, index, text, is_string = binder.context, PARAM.get(node), node.this, node.is_string
+    t = SqlType("string", literal_charset=charset) if (charset := LITERAL_CHARSET.get(node)) else types.STRING
+    own = LITERAL_COLLATION.get(node, "")
     if own.startswith("utf8mb4") and is_ci(own) != is_ci(context.settings.collation_connection):
         # The reader's connection must not decide whether a view ignores letter case.
         t = SqlType("string", collation=own, coercible=True, irregular=True)
     if index is None:
-        return _bind_text(text, t) if is_string else _bind_number(binder, text)
+        return _bind_text(text, t) if is_string else _bind_number(text)
     if not (is_string or text.isdigit()) and (fraction := _try_number_parameter(context, node, index)) is not None:
         return fraction
     # With the same fingerprint, a longer number may have another type.
     if context.pinning or not (is_string or (text.isdigit() and len(text) < 20 and int(text) < 2**63)):
         context.plan_ctx.pinned_params.add(index)
-        return _bind_text(text, t) if is_string else _bind_number(binder, text)
+        return _bind_text(text, t) if is_string else _bind_number(text)
     t, value = (t, text) if is_string else (types.INT, int(text))
-    e = BoundLiteral("literal", t, value=value, param_index=index, parameter=index, has_literals=is_string)
-    e.row_form, e.is_placeholder = tree.Parameter(t, index=index), is_string and index in context.plan_ctx.placeholders
+    e = _make_parameter(node, t, index)
+    e.value = value
+    e.param_index = index
+    e.has_literals = is_string
+    e.is_placeholder = is_string and index in context.plan_ctx.placeholders
     return e
 
 
-def _bind_number(binder: Binder, text: str) -> BoundLiteral:
+def _make_parameter(node: exp.Literal, t: SqlType, index: int) -> BoundLiteral:
+    return (RepeatedParameter if REPETITION.is_on(node) else Parameter)(t, operation="literal", index=index)
+
+
+def _bind_number(text: str) -> BoundLiteral:
     t, value = read_number(text)
-    e = BoundLiteral("literal", t, value=value, written=None if isinstance(value, int) else text)
-    number = tree.Constant(t, value=Decimal(value) if t.kind == "decimal" else value)
-    return binder.add_row_form(e, None if t.kind == "wide" else lambda *_: number)
+    written = None if isinstance(value, int) else text
+    return (BoundLiteral if t.kind == "wide" else Constant)(t, operation="literal", value=value, written=written)
 
 
-def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -> BoundExpr | None:
+def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -> Expr | None:
     """Return a decimal or a double as a parameter, or None if the plan must depend on its value."""
     user, value = node.parent, context.plan_ctx.params[index]
     while isinstance(user, exp.Neg | exp.Paren):
@@ -92,7 +91,7 @@ def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -
     clause = node.find_ancestor(exp.Where, exp.Join, exp.Query)
     is_plain = isinstance(user, _PLAIN_OPERATIONS) and not isinstance(clause, exp.Query)
     is_plain |= isinstance(user, exp.Anonymous) and find_variable_type(user) is not None
-    if context.pinning or not (is_plain or context.is_for_rows_only or REPETITION in node.meta):
+    if context.pinning or not (is_plain or context.is_for_rows_only or REPETITION.is_on(node)):
         return None
     t = types.DOUBLE
     if not isinstance(value, float):
@@ -101,7 +100,9 @@ def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -
             return None
         t = types.decimal(max(whole_digits + scale, 1), scale)
         context.plan_ctx.sized_params.add(index)
-    return BoundLiteral("literal", t, written=node.this, parameter=index, row_form=tree.Parameter(t, index=index))
+    e = _make_parameter(node, t, index)
+    e.written = node.this
+    return e
 
 
 def literal_bytes(node: exp.HexString | exp.BitString) -> bytes:
@@ -109,7 +110,7 @@ def literal_bytes(node: exp.HexString | exp.BitString) -> bytes:
     digits = str(node.this)
     if isinstance(node, exp.BitString):
         return BytesLiteral(int(digits or "0", 2).to_bytes(max(1, (len(digits) + 7) // 8), "big"))
-    return bytes.fromhex(digits) if node.meta.get(IS_BOUND) else BytesLiteral.from_digits(digits)
+    return bytes.fromhex(digits) if IS_BOUND.get(node) else BytesLiteral.from_digits(digits)
 
 
 def try_literal_bytes(node: exp.Expression) -> bytes | None:
@@ -122,7 +123,7 @@ def try_literal_bytes(node: exp.Expression) -> bytes | None:
     return None
 
 
-def bind_typed_literal(context: BindContext, kind: str, text: str) -> BoundExpr:
+def bind_typed_literal(context: BindContext, kind: str, text: str) -> Expr:
     """Bind DATE'...', TIME'...' or TIMESTAMP'...', in the session's time zone. Raises 1525 if invalid."""
     if len(text) > _MAX_TYPED_LITERAL_CHARS:
         raise mysql_error(ER.WRONG_VALUE, kind, text[:128])
@@ -144,7 +145,7 @@ def bind_typed_literal(context: BindContext, kind: str, text: str) -> BoundExpr:
 
 
 def _bind_written(t: SqlType, value: Value) -> BoundLiteral:
-    return BoundLiteral("literal", t, written=value, row_form=tree.Constant(t, value=value))
+    return Constant(t, operation="literal", written=value)
 
 
 binds(exp.Null)(lambda *_: bind_constant(types.NULL, None))
@@ -153,34 +154,28 @@ binds(exp.Boolean)(lambda _, node, __: _bind_written(types.BOOL, int(node.this))
 
 
 @binds(exp.HexString, exp.BitString)
-def _bind_bytes(binder: Binder, node: exp.HexString | exp.BitString, _: Scope) -> BoundExpr:
+def _bind_bytes(binder: Binder, node: exp.HexString | exp.BitString, _: Scope) -> Expr:
     binder.context.pin_literals(node)
     data = literal_bytes(node)
     binder.context.may_mix_strings |= not data.isascii()
-    e, text = bind_constant(types.BINARY, bytes(data)), data.decode(errors="replace")
-    e.value, e.as_text = data, _bind_text(text) if text.encode() == data else None
-    if node.meta.get(IS_BOUND):
-        e.row_form = tree.Constant(e.type, value=data, is_bound=True)
+    e = bind_constant(types.BINARY, data)
+    if (text := data.decode(errors="replace")).encode() == data:
+        e.as_text = _bind_text(text)
     return e
 
 
 @binds(exp.Introducer)
-def _bind_introducer(binder: Binder, node: exp.Introducer, scope: Scope) -> BoundExpr:
+def _bind_introducer(binder: Binder, node: exp.Introducer, scope: Scope) -> Expr:
     """Bind ``_charset'text'``, which names the character set of the bytes that the client sent."""
     e, charset = binder.bind(node.expression, scope), get_charset(str(node.this).lower().lstrip("_")).name
     if charset == "binary":
-        result = BoundExpr("introducer", types.BINARY, (e,), as_text=e if e.type == types.STRING else e.as_text)
-        return binder.add_row_form(result, lambda _, one: tree.Relabel(one.type, (to_bytes(one.values[0]),)))
+        as_text = e if e.type == types.STRING else e.as_text
+        return Expr(types.BINARY, (make_bytes(e),), operation="introducer", keeps_value=True, as_text=as_text)
     if e.type.kind not in ("string", "binary"):
         return e
     if isinstance(e.constant, bytes) and (error := find_malformed_literal(e.constant, charset)):
         binder.context.warn_extension(error)
     is_unchanged = e.type.kind == "string" and e.type.byte_codec == NON_UTF8_CODECS.get(charset)
     t = replace(e.type if is_unchanged else derive_converted_type(types.BINARY, charset), collation=None)
-    result = BoundExpr(
-        "introducer", replace(t, literal_charset=charset), (e,), **e.copy_facts() if is_unchanged else {}
-    )
-    if is_unchanged:
-        return binder.add_row_form(result, lambda _, one: one.values[0])
-    is_text = charset == "utf8mb4" and e.type.kind == "binary"
-    return binder.add_row_form(result, (lambda _, one: to_text(one.values[0])) if is_text else None)
+    facts = e.copy_facts() if is_unchanged else {}
+    return Expr(replace(t, literal_charset=charset), (e,), operation="introducer", keeps_value=is_unchanged, **facts)

@@ -6,6 +6,8 @@ rest is expanded item by item and pinned in the plan.
 
 from __future__ import annotations
 
+from functools import partial
+
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
@@ -14,9 +16,10 @@ from aurora_mysql.sql.bind.operations.branches import bind_case, find_branch_sca
 from aurora_mysql.sql.bind.operations.mixed_lists import try_bind_mixed_in
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.expressions import Expr, mark_unsupported
 from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListParameter, ListValues
+from aurora_mysql.sql.bound_tree.predicates import LongInList
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import row_items
 from aurora_mysql.sql.parse.parser import LIST_PARAM, ROW_LIST_PARAMS, literal_text
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
@@ -31,42 +34,47 @@ _BIGINT_DIGITS = 19
 
 
 def is_long_in(context: BindContext, node: exp.In) -> bool:
-    return LIST_PARAM in node.meta or ROW_LIST_PARAMS in node.meta or _find_mixed_values(context, node) is not None
+    return LIST_PARAM.is_on(node) or ROW_LIST_PARAMS.is_on(node) or _find_mixed_values(context, node) is not None
 
 
-def try_bind_in(context: BindContext, node: exp.In, subjects: list[BoundExpr], scope: Scope) -> BoundExpr | None:
+def try_bind_in(context: BindContext, node: exp.In, subjects: list[Expr], scope: Scope) -> Expr | None:
     """Bind IN with a long list for a value or a row. Return None if the list must be expanded."""
     if scope.clause != "where clause" and (scope.clause != "field list" or scope.group is not None):
         return None
-    has_rows = ROW_LIST_PARAMS in node.meta
+    has_rows = ROW_LIST_PARAMS.is_on(node)
     literals: list[exp.Expression] = node.expressions[0].expressions if has_rows else node.expressions
     if has_rows == (row_items(node.this) is None) or len(subjects) != len(literals):
         return None
     if (values := _find_mixed_values(context, node)) is not None:
         return try_bind_mixed_in(context, subjects[0], values)
     if all(_takes_list(context, *pair) for pair in zip(subjects, literals, strict=True)):
-        return ListIn("in", types.BOOL, subjects, lists=list(map(describe_list, literals)))
+        return ListIn(types.BOOL, subjects, operation="in", lists=list(map(describe_list, literals)))
     return None if has_rows else try_bind_mixed_in(context, subjects[0], _pinned_list(context, literals[0]))
 
 
-def make_list_search(context: BindContext, node: exp.In, subjects: list[BoundExpr]) -> tree.Expr:
-    """Return the row form of IN with a long list, which must be one parameter of integers or strings."""
-    (e, *_), first, values = subjects, node.expressions[0], tuple(map(get_row_form, subjects))
-    if LIST_PARAM in node.meta and isinstance(first, exp.Literal):
+def make_list_search(context: BindContext, node: exp.In, subjects: list[Expr], expansion: Expr) -> Expr:
+    """Return IN with a long list. The row executor can search one parameter of integers or strings."""
+    e = subjects[0]
+    first = node.expressions[0]
+    if LIST_PARAM.is_on(node) and isinstance(first, exp.Literal):
+        search = partial(
+            LongInList, types.BOOL, subjects, operation="in", list_index=PARAM.read(first), expansion=expansion
+        )
         if first.is_string and e.type.kind == "string":
-            collation = common_collation(e, Operand(types.STRING), "=", context.settings.collation_connection)
-            return tree.InList(types.BOOL, values, collation=collation, list_index=first.meta["param"])
+            return search(
+                collation=common_collation(e, Operand(types.STRING), "=", context.settings.collation_connection)
+            )
         if not first.is_string and e.type.kind in ("int", "uint") and not e.type.is_year and first.this.isdecimal():
-            return tree.InList(types.BOOL, values, list_index=first.meta["param"])
-    return tree.Unsupported(types.BOOL, values)
+            return search()
+    return mark_unsupported(expansion)
 
 
 def describe_list(first: exp.Expression) -> ListParameter:
     """Describe the list that the literal `first` stands for."""
-    return ListParameter(first.meta["param"], types.STRING if first.is_string else types.INT)
+    return ListParameter(PARAM.read(first), types.STRING if first.is_string else types.INT)
 
 
-def _takes_list(context: BindContext, e: BoundExpr, first: exp.Expression) -> bool:
+def _takes_list(context: BindContext, e: Expr, first: exp.Expression) -> bool:
     """Return True if `e` has a common type with all values of the list that `first` stands for."""
     if e.type.integral:
         return not e.type.is_year and (not first.is_string or _are_integers(context, first))
@@ -82,8 +90,8 @@ def _find_mixed_values(context: BindContext, node: exp.In) -> tuple[Value, ...] 
 
 
 def _pinned_list(context: BindContext, first: exp.Expression) -> tuple[Value, ...]:
-    context.plan_ctx.pinned_params.add(first.meta["param"])
-    items: tuple[Value, ...] = context.plan_ctx.params[first.meta["param"]]
+    context.plan_ctx.pinned_params.add(PARAM.read(first))
+    items: tuple[Value, ...] = context.plan_ctx.params[PARAM.read(first)]
     return items
 
 
@@ -103,7 +111,7 @@ def expand_list(context: BindContext, node: exp.In) -> list[exp.Expression]:
     if (values := _find_mixed_values(context, node)) is not None:
         context.cacheable = False  # as cache keys, 1, 1.0 and 1e0 would be equal
         return [_literal(value) for value in values]
-    if LIST_PARAM in node.meta:
+    if LIST_PARAM.is_on(node):
         return _literals(context, node.expressions[0])
     columns = [_literals(context, literal) for literal in node.expressions[0].expressions]
     return [exp.Tuple(expressions=list(row)) for row in zip(*columns, strict=True)]
@@ -131,25 +139,23 @@ def has_list(context: BindContext, node: exp.Expression) -> bool:
     """Return True if `node` is an internal call that stands for a list, not a user's function of the same name."""
     if not isinstance(node, exp.Anonymous) or node.this not in (CASE_OF_LIST, EACH, ANY_OF):
         return False
-    indexes = [literal.meta.get("param") for literal in node.find_all(exp.Literal)]
+    indexes = [PARAM.get(literal) for literal in node.find_all(exp.Literal)]
     return any(index is not None and isinstance(context.plan_ctx.params[index], tuple) for index in indexes)
 
 
-def bind_list_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+def bind_list_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     """Bind a call for which `has_list` is true."""
     if node.this != CASE_OF_LIST:
         source = describe_list(node.expressions[0])
-        return binder.add_row_form(ListValues("list_values", source.type, source=source), None)
+        return ListValues(source.type, operation="list_values", source=source)
     context, (subject, key, result, default) = binder.context, node.expressions
     if not _takes_list(context, value := binder.bind(subject, scope), key):
         pairs = zip(_literals(context, key), _literals(context, result), strict=True)
         case = exp.Case(this=subject, ifs=[exp.If(this=one, true=other) for one, other in pairs], default=default)
-        expanded = bind_case(binder, case, scope)
-        expanded.row_form = tree.Unsupported(expanded.type, (get_row_form(value),))
-        return expanded
+        return mark_unsupported(bind_case(binder, case, scope))
     results = describe_list(result)
-    choices = [ListValues("list_values", results.type, source=results), binder.bind(default, scope)]
+    choices = [ListValues(results.type, operation="list_values", source=results), binder.bind(default, scope)]
     t = unify_branches(context, choices).without_declaration()
-    e = ListCase("list_case", t, (value, choices[1]), keys=describe_list(key), results=results)
+    e = ListCase(t, (value, choices[1]), operation="list_case", keys=describe_list(key), results=results)
     e.branch_scale = find_branch_scale(t, choices, is_shown=True)
-    return binder.add_row_form(e, None)
+    return e

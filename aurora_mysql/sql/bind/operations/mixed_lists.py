@@ -14,7 +14,7 @@ from decimal import Context, Decimal
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.operators import MixedIn
 from aurora_mysql.sql.context.session import MAX_WARNINGS
 from aurora_mysql.sql.result import Value
@@ -31,7 +31,7 @@ class _UnsupportedValueError(Exception):
     """A value needs an individual comparison."""
 
 
-def try_bind_mixed_in(context: BindContext, e: BoundExpr, values: Sequence[Value]) -> BoundExpr | None:
+def try_bind_mixed_in(context: BindContext, e: Expr, values: Sequence[Value]) -> Expr | None:
     """Bind ``e IN (values)`` and make the plan uncacheable. Return None if the list must be expanded."""
     if e.type.is_year or e.type.kind in ("wide", "json", "time", "null"):
         return None
@@ -48,13 +48,13 @@ def try_bind_mixed_in(context: BindContext, e: BoundExpr, values: Sequence[Value
 class _ValueGroups:
     """List values as strings for DuckDB to cast, grouped by the type in which they are compared with `e`."""
 
-    def __init__(self, context: BindContext, e: BoundExpr) -> None:
+    def __init__(self, context: BindContext, e: Expr) -> None:
         self._context, self._subject, self._rules = context, e, context.settings.date_rules
         self._tz = context.settings.tzinfo
         self._number = derive_number_type(e) if e.type.numeric else None
         #: `e` compares with a number as a DOUBLE, unlike an ENUM, a SET or a hexadecimal literal.
         self._is_text = not e.is_literal and not e.type.is_enum_or_set
-        self.result = MixedIn("mixed_in", types.BOOL, (e,))
+        self.result = MixedIn(types.BOOL, (e,), operation="mixed_in")
         self._groups, self._warnings = self.result.groups, self.result.warnings
 
     def add(self, value: Value) -> None:

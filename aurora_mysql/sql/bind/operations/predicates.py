@@ -3,61 +3,49 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import cycle
+from dataclasses import replace
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison, compare, make_comparer
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import is_bound_value
 from aurora_mysql.sql.bind.operations import long_lists
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range, read_as_bits
-from aurora_mysql.sql.bind.operations.operators import make_logic
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.comparisons import (
-    COMPARISONS,
-    check_comparison,
-    compare,
-    compare_rows,
-    compare_with_list,
-    to_searched,
-)
-from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double, to_number
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, negate, share
-from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
-from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundIn, BoundIs
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.conversions import (
+    make_collated,
+    make_condition,
+    make_double,
+    make_number,
+    make_searched,
+)
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Let, Unsupported, share
+from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, Or, RepeatedOr, TruthTest, is_null, negate
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
-from aurora_mysql.sql.parse.samples import REPETITION
+from aurora_mysql.sql.parse.samples import REPETITION, Repetition
 from aurora_mysql.sql.parse.trees import make_node
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     NONE,
-    as_searched,
     check_mix,
     combine_collations,
     comparison_collation,
-    derive_collated_type,
 )
 from aurora_mysql.sql.type_rules.comparisons import (
     has_list_collation,
+    has_range_collation,
     is_integer_list,
     is_null_if_zero,
-    pair_rows,
-    prepare_between,
 )
-from aurora_mysql.sql.type_rules.numbers import derive_number_type
-from aurora_mysql.sql.type_rules.typed import Operand, Typed
 
-_BETWEEN: tuple[ComparisonOperator, ComparisonOperator] = ">=", "<="
 _MIRRORED: dict[ComparisonOperator, ComparisonOperator] = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
@@ -73,7 +61,7 @@ def _pair_items(
     return pairs
 
 
-def _bind_pair(binder: Binder, nodes: Sequence[exp.Expression], scope: Scope) -> tuple[BoundExpr, BoundExpr]:
+def _bind_pair(binder: Binder, nodes: Sequence[exp.Expression], scope: Scope) -> tuple[Expr, Expr]:
     """Bind two compared values. A numeric parameter beside a TIME takes that type, as MySQL's PREPARE derives it."""
     sides = [binder.bind(node, scope) for node in nodes]
     for at, node in enumerate(nodes):
@@ -83,7 +71,7 @@ def _bind_pair(binder: Binder, nodes: Sequence[exp.Expression], scope: Scope) ->
 
 
 @binds(*COMPARISONS)
-def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
+def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
     operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
     left, right = map(row_items, sides)
     if isinstance(sides[1], exp.Any | exp.All):
@@ -96,89 +84,77 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExp
         if isinstance(query := unwrap(other), exp.Query) and row is not None:
             return compare_with_query(binder, "with_row", mirrored, row, query, scope)
         if isinstance(query, exp.Select):
-            query.meta[COMPARED] = True
+            COMPARED.set(query, True)
     nodes = [sides] if left is None and right is None else _pair_items(left, right)
     pairs = [_bind_pair(binder, pair, scope) for pair in nodes]
     for pair in pairs:
         check_comparison(binder.context, operator, *pair)
-    e = BoundComparison(node.key, types.BOOL, [side for pair in pairs for side in pair], operator=operator)
-    return binder.add_row_form(e, lambda context, _: compare_rows(context, operator, pairs))
+    return _name(make_comparer(binder.context).compare_rows(operator, pairs), node.key)
+
+
+def _name(e: Expr, operation: str) -> Expr:
+    """Make the new node `e` the written node of an operation."""
+    e.operation = operation
+    return e
 
 
 @binds(exp.Not)
-def _bind_not(binder: Binder, node: exp.Not, scope: Scope) -> BoundExpr:
+def _bind_not(binder: Binder, node: exp.Not, scope: Scope) -> Expr:
     if isinstance(node.this, exp.Is) and isinstance(node.this.expression, exp.Null):
-        return _bind_is(binder, node.this, scope, null_test="NOT NULL")
-    return binder.add_row_form(BoundExpr("not", types.BOOL, (binder.bind(node.this, scope),)), make_logic)
+        return _name(negate(is_null(binder.bind(node.this.this, scope))), "is")
+    return _name(negate(make_condition(binder.bind(node.this, scope))), "not")
 
 
 @binds(exp.Is)
-def _bind_is(binder: Binder, node: exp.Is, scope: Scope, null_test: str = "NULL") -> BoundExpr:
-    e, expected = binder.bind(node.this, scope), node.expression
-    if not isinstance(expected, exp.Null | exp.Boolean):
+def _bind_is(binder: Binder, node: exp.Is, scope: Scope) -> Expr:
+    e = binder.bind(node.this, scope)
+    expected = node.expression
+    if isinstance(expected, exp.Boolean):
+        return TruthTest(types.BOOL, (make_condition(e),), operation="is", expected=bool(expected.this))
+    if not isinstance(expected, exp.Null):
         raise unsupported("IS")
-    test = null_test if isinstance(expected, exp.Null) else "TRUE" if expected.this else "FALSE"
     user = node.parent
     while isinstance(user, exp.Paren | exp.And | exp.Or):
         user = user.parent
-    is_filter = test == "NULL" and scope.clause == "where clause" and not isinstance(user, exp.Not | exp.Is)
-    result = BoundIs("is", types.BOOL, (e,), test=test, finds_zero_date=is_filter and is_null_if_zero(e))
-    return binder.add_row_form(result, _make_is)
-
-
-def _make_is(_: BindContext, e: BoundIs) -> Expr:
-    (value,) = e.values
-    if e.test in ("TRUE", "FALSE"):
-        expected = constant(int(e.test == "FALSE"))
-        return tree.Comparison(types.BOOL, (negate(to_condition(value)), expected), operator="<=>")
-    if e.finds_zero_date:
-        is_zero = tree.Comparison(types.BOOL, (value, tree.Constant(types.DATE, value=ZERO_DATE)), operator="=")
-        return tree.Or(types.BOOL, (is_null(value), is_zero))
-    return is_null(value) if e.test == "NULL" else negate(is_null(value))
+    if scope.clause == "where clause" and not isinstance(user, exp.Not | exp.Is) and is_null_if_zero(e):
+        is_zero = Comparison(types.BOOL, (e, Constant(types.DATE, written=ZERO_DATE)), operator="=")
+        return Or(types.BOOL, (is_null(e), is_zero), operation="is")
+    return _name(is_null(e), "is")
 
 
 @binds(exp.Between)
-def _bind_between(binder: Binder, node: exp.Between, scope: Scope) -> BoundExpr:
+def _bind_between(binder: Binder, node: exp.Between, scope: Scope) -> Expr:
     context, args = binder.context, [binder.bind(node.args[key], scope) for key in ("this", "low", "high")]
     check_mix(context.settings, args, "between")
-    args = prepare_range(binder, args)
-    prepared: list[Typed] = prepare_between(context.settings, args, _collate, _to_number, as_searched)
-    for operator, limit in zip(_BETWEEN, prepared[1:], strict=True):
-        check_comparison(context, operator, prepared[0], limit, is_listed=True)
-    return binder.add_row_form(BoundExpr("between", types.BOOL, args), _make_between)
+    args = prepare_range(args)
+    e, low, high = _unify_range(context, args)
+    tests = compare(context, ">=", e, low, is_listed=True), compare(context, "<=", e, high, is_listed=True)
+    return _name(share(args[:1] if e.keeps_value else [e], And(types.BOOL, tests)), "between")
 
 
-def _to_number(e: Typed) -> Typed:
-    return Operand(derive_number_type(e))
-
-
-def _collate(e: Typed, name: str) -> Typed:
-    return Operand(derive_collated_type(e, name), explicit=True)
-
-
-def _convert_to_number(e: BoundExpr) -> BoundExpr:
-    number = to_number(get_operand(e))
-    return BoundExpr("number", number.type, (e,), row_form=number)
-
-
-def _apply_collation(e: BoundExpr, name: str) -> BoundExpr:
-    return BoundExpr("collated", derive_collated_type(e, name), (e,), row_form=get_operand(e), explicit=True)
-
-
-def _make_between(context: BindContext, e: BoundExpr) -> Expr:
-    kinds = {"text" if one.type.textual else "number" if one.type.numeric else "other" for one in e.args}
-    is_json_number = e.args[0].type.kind == "json" and all(one.type.numeric for one in e.args[1:])
-    if is_json_number or (e.args[0].type.kind == "string" and kinds == {"text", "number"}):
-        value, low, high = map(to_double, e.values)
-        tests = (tree.Comparison(types.BOOL, pair, operator="<=") for pair in ((low, value), (value, high)))
-        return share([value], tree.And(types.BOOL, tuple(tests)))
-    args = prepare_between(context.settings, e.args, _apply_collation, _convert_to_number, to_searched)
-    limits = (compare(context, operator, args[0], args[at], is_listed=True) for at, operator in enumerate(_BETWEEN, 1))
-    return share(e.values[:1], tree.And(types.BOOL, tuple(limits)))
+def _unify_range(context: BindContext, args: Sequence[Expr]) -> Sequence[Expr]:
+    """Convert the operands of BETWEEN where its two comparisons would otherwise use different types."""
+    e, low, high = args
+    if e.type.numeric and low.type.numeric and high.type.numeric:
+        return args
+    if has_range_collation(args):
+        name = comparison_collation(args, "between", context.settings.collation_connection)
+        return [make_collated(one, name) for one in args]
+    if any(one.type.temporal for one in args):
+        has_number = any(one.type.numeric and not one.is_literal for one in args)
+        return [make_number(one) if has_number and one.type.temporal else one for one in args]
+    if e.type.kind == "json" and low.type.numeric and high.type.numeric:
+        return list(map(make_double, args))  # BETWEEN doesn't use JSON comparison.
+    if e.type.textual and (low.type.numeric or high.type.numeric):
+        # One numeric limit makes both comparisons numeric.
+        if e.type.kind == "string" and all(one.type.numeric or one.type.textual for one in args):
+            return list(map(make_double, args))
+        return [e, *(make_number(one) if one.type.textual else one for one in (low, high))]
+    return list(map(make_searched, args)) if all(one.type.kind in ("json", "string") for one in args) else args
 
 
 @binds(exp.In)
-def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> BoundExpr:
+def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> Expr:
     context, left = binder.context, row_items(node.this)
     if (query := node.args.get("query")) is not None:
         return compare_with_query(binder, "in_query", "=", left or [node.this], unwrap(query), scope)
@@ -189,54 +165,59 @@ def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> BoundExpr:
     subjects = [binder.bind(item, scope) for item in left or [node.this]]
     bind_list = _bind_value_list if left is None else _bind_row_list
     if not long_lists.is_long_in(context, node):
-        listed = binder.add_row_form(bind_list(binder, subjects, items, scope), _make_in)
-        return apply_repetition(listed, node.meta.get(REPETITION))
+        listed = bind_list(binder, subjects, items, scope)
+        if (repetition := REPETITION.get(node)) is not None:
+            listed = _repeat(listed, repetition)
+        return _name(listed, "in")
     e = long_lists.try_bind_in(context, node, subjects, scope)
-    e = e or bind_list(binder, subjects, long_lists.expand_list(context, node), scope)
-    e.row_form = long_lists.make_list_search(context, node, subjects)
-    return e
+    e = e or _name(bind_list(binder, subjects, long_lists.expand_list(context, node), scope), "in")
+    return long_lists.make_list_search(context, node, subjects, e)
 
 
-def _bind_value_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Expression], scope: Scope) -> BoundIn:
+def _repeat(e: Expr, repetition: Repetition) -> Expr:
+    """Turn the IN of a sample into one for any number of items."""
+    match e:
+        case Let():
+            return replace(e, args=(*e.args[:-1], _repeat(e.args[-1], repetition)))
+        case InList():
+            return replace(e, repetition=repetition)
+        case Or():
+            return RepeatedOr(e.type, e.args, repetition=repetition)
+    return Unsupported(e.type, (e,))
+
+
+def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope) -> Expr:
     context, (e,), values = binder.context, subjects, [binder.bind(item, scope) for item in items]
     if not values:
         raise mysql_error(ER.PARSE_ERROR, ")", 1)
     values = [read_as_bits(value, e) for value in values]
     args, last = [e, *values], values[-1]
     check_mix(context.settings, args, " IN ")
-    if not has_list_collation(args):
+    if has_list_collation(args):
+        name = comparison_collation(args, " IN ", context.settings.collation_connection)
+        e, *values = (make_collated(arg, name) for arg in args)
+    else:
         for value in values:
             check_comparison(context, "=", e, value, is_listed=len(values) > 1)
         converts_nothing = is_integer_list(e, values) or e.type.kind == last.type.kind == "string"
         if last.param_index is not None and e.origin is not None and converts_nothing:
             context.plan_ctx.repeatable_params.add(last.param_index)
-    return BoundIn("in", types.BOOL, args)
+    return make_comparer(context).compare_with_list(e, values)
 
 
-def _bind_row_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Expression], scope: Scope) -> BoundIn:
-    rows = [row_items(item) or () for item in items]
-    if any(len(row) != len(subjects) for row in rows):
+def _bind_row_list(binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope) -> Expr:
+    context = binder.context
+    connection = context.settings.collation_connection
+    nodes = [row_items(item) or () for item in items]
+    if any(len(row) != len(subjects) for row in nodes):
         raise mysql_error(ER.OPERAND_COLUMNS, len(subjects))
-    values = [read_as_bits(binder.bind(item, scope), subjects[at]) for row in rows for at, item in enumerate(row)]
-    for a, c in zip(cycle(subjects), values):
+    rows = [[read_as_bits(binder.bind(item, scope), subjects[at]) for at, item in enumerate(row)] for row in nodes]
+    is_listed = len(rows) > 1
+
+    def compare_item(a: Expr, c: Expr) -> Expr:
         # In a list of several rows, conflicting collations give way to that of the subject.
-        if len(rows) == 1 or not a.type.kind == c.type.kind == "string":
-            check_comparison(binder.context, "=", a, c, is_listed=len(rows) > 1)
-    return BoundIn("in", types.BOOL, [*subjects, *values], width=len(subjects))
+        if is_listed and a.type.kind == c.type.kind == "string" and combine_collations([a, c], connection)[1] == NONE:
+            c = make_collated(c, a.type.collation or connection)
+        return compare(context, "=", a, c, is_listed=is_listed)
 
-
-def _make_in(context: BindContext, e: BoundIn) -> Expr:
-    args, connection = e.args, context.settings.collation_connection
-    if e.width == 1:
-        if has_list_collation(args):
-            name = comparison_collation(args, " IN ", connection)
-            args = [_apply_collation(arg, name) for arg in args]
-        return compare_with_list(context, args[0], args[1:])
-
-    def adopt_left_collation(a: BoundExpr, c: BoundExpr) -> BoundExpr:
-        has_conflict = a.type.kind == c.type.kind == "string" and combine_collations([a, c], connection)[1] == NONE
-        return _apply_collation(c, a.type.collation or connection) if has_conflict else c
-
-    rows = [[(a, adopt_left_collation(a, c)) for a, c in row] for row in pair_rows(args, e.width)]
-    tests = [tuple(compare(context, "=", *pair, is_listed=len(rows) > 1) for pair in row) for row in rows]
-    return share(e.values[: e.width], tree.Or(types.BOOL, tuple(tree.And(types.BOOL, test) for test in tests)))
+    return share(subjects, Or(types.BOOL, [And(types.BOOL, list(map(compare_item, subjects, row))) for row in rows]))

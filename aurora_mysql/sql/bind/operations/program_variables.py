@@ -8,12 +8,10 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
-from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms import conversions, dates
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SuppliedValue
-from aurora_mysql.sql.bound_tree.tree import Constant, Expr, Parameter, Relabel
+from aurora_mysql.sql.bound_tree.conversions import needs_cast
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, SuppliedValue
 from aurora_mysql.sql.functions.column_coercion import find_variable
 from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.type_rules.program_variables import derive_variable_type
@@ -24,12 +22,11 @@ from aurora_mysql.sql.udf.temporal_text import read_moment
 _READS_CONSTANT = ("name_const", "sleep")
 
 
-def bind_program_variable(binder: Binder, node: exp.Expression, declared: ColumnType, scope: Scope) -> BoundExpr:
+def bind_program_variable(binder: Binder, node: exp.Expression, declared: ColumnType, scope: Scope) -> Expr:
     t = derive_variable_type(declared)
     if (parameter := find_variable(node)) is not None:
         # A bare parameter would count as a literal, which is never NULL.
-        value = Relabel(t, (Parameter(t, index=parameter[0]),))
-        return SuppliedValue("supplied", t, index=parameter[0], has_literals=t.textual, row_form=value)
+        return SuppliedValue(t, operation="supplied", index=parameter[0], has_literals=t.textual)
     user = node.parent
     function = user.name.lower() if isinstance(user, exp.Anonymous) else ""
     needs_constant = function in _READS_CONSTANT or (function == "unix_timestamp" and t.kind == "string")
@@ -44,9 +41,9 @@ def bind_program_variable(binder: Binder, node: exp.Expression, declared: Column
     # A literal allows faster searches. In a select item, its value would decide the type of the result.
     is_searched = scope.clause != "field list" or isinstance(user, exp.Predicate | exp.Escape)
     if is_searched and e.is_literal and t.kind == e.type.kind == "string" and not t.is_enum_or_set:
-        t = replace(t, irregular=False)
-        return replace(e, type=t, row_form=e.row_form and replace(e.row_form, type=t))
-    return binder.add_row_form(BoundExpr("program_variable", replace(t, zero=e.type.zero), (e,)), _make_value)
+        return replace(e, type=replace(t, irregular=False))
+    keeps_value = not needs_cast(e.type, t)
+    return Expr(replace(t, zero=e.type.zero), (e,), operation="program_variable", keeps_value=keeps_value)
 
 
 def _is_outermost_item(node: exp.Expression) -> bool:
@@ -54,17 +51,10 @@ def _is_outermost_item(node: exp.Expression) -> bool:
     return isinstance(query, exp.Select) and query.parent_select is None
 
 
-def _bind_value(binder: Binder, node: exp.Expression, t: SqlType, scope: Scope) -> BoundExpr:
+def _bind_value(binder: Binder, node: exp.Expression, t: SqlType, scope: Scope) -> Expr:
     if t.zero and isinstance(node, exp.Anonymous) and node.name == ZERO_DATE_FUNCTION and node.expressions:
         binder.context.pin_literals(node)
         if isinstance(moment := read_moment(node.expressions[0].name, ANY_DATE)[0], ZeroDate):
             value = moment.date() if t.kind == "date" else moment
-            return BoundLiteral("literal", t, written=value, row_form=Constant(t, value=value))
+            return Constant(t, operation="literal", written=value)
     return binder.bind(node, scope)
-
-
-def _make_value(context: BindContext, e: BoundExpr) -> Expr:
-    (value,) = e.values
-    if e.type.temporal and value.type.kind == "string":
-        return dates.convert(context, e.type, value)
-    return Relabel(e.type, (conversions.convert(value, e.type),))

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from decimal import Decimal
-from functools import partial
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
@@ -13,21 +11,17 @@ from sqlglot import exp
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
-from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.operations.casts import bind_for_column
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import STATEFUL_CALL
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
-from aurora_mysql.sql.bound_tree.operators import BoundStoredCall
-from aurora_mysql.sql.bound_tree.tree import Expr, FunctionSite, PythonCall, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.calls import BoundStoredCall
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite
 from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.column_coercion import needs_conversion
 from aurora_mysql.sql.functions.row_calls import Tables
 from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.result import Value
@@ -71,7 +65,7 @@ class StoredCall:
         return await evaluate(self.routine, self.text, self.values(arguments), services, ctx, tx, busy)
 
 
-def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, database: str = "") -> BoundExpr:
+def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, database: str = "") -> Expr:
     """Bind a stored function call, and record that it requires EXECUTE.
 
     `database` defaults to that of the statement or view.
@@ -93,15 +87,11 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     program = routine_program(routine)
     if len(nodes) != len(program.parameters):
         raise mysql_error(ER.SP_WRONG_NO_OF_ARGS, "FUNCTION", full_name, len(program.parameters), len(nodes))
-    arguments = given = [binder.bind(node, scope) for node in nodes]
+    given = [binder.bind(node, scope) for node in nodes]
     kinds = [types.from_column_type(parameter.type).kind for parameter in program.parameters]
-    arguments = [
-        e if e.type.numeric else bind_for_column(binder, e, kind) for e, kind in zip(arguments, kinds, strict=True)
-    ]
+    arguments = [e if e.type.numeric else bind_for_column(e, kind) for e, kind in zip(given, kinds, strict=True)]
     # In a condition, a deterministic call with constant arguments is evaluated once.
-    once = (
-        routine.deterministic and scope.clause in _CONDITIONS and not Dependencies().find_all(map(get_row_form, given))
-    )
+    once = routine.deterministic and scope.clause in _CONDITIONS and not Dependencies().find_all(given)
     documents = tuple(e.type.kind == "json" for e in arguments)
     site = FunctionSite(
         routine,
@@ -124,13 +114,11 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
         # Like a literal, the result gives way to a column's collation.
         is_default = t.collation == plan_ctx.settings.collation_connection
         t = replace(t, collation=None) if is_default else replace(t, coercible=True)
-    e = binder.add_row_form(
-        BoundStoredCall("stored_call", t, arguments, number=len(context.stored_calls) - 1, is_volatile=per_row), None
-    )
-    function = PythonFunction(partial(_call, site, source_text, t.kind), may_wait=True, runs_query=True, stored=site)
-    values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
-    is_stateful = binder.state is not None and STATEFUL_CALL in called.meta and not once
-    e.row_form = PythonCall(t, values, function=function, is_volatile=per_row or is_stateful, is_stateful=is_stateful)
+    is_stateful = binder.state is not None and STATEFUL_CALL.is_on(called) and not once
+    number = len(context.stored_calls) - 1
+    e = BoundStoredCall(t, arguments, operation="stored_call", number=number, site=site, result_name=source_text)
+    e.is_volatile = per_row or is_stateful
+    e.is_stateful = is_stateful
     return e
 
 
@@ -146,21 +134,3 @@ def _name_result(called: exp.Anonymous) -> str:
         return called.name
     arguments = (node.sql(dialect="mysql") if isinstance(node, exp.Column) else "?" for node in called.expressions)
     return f"{called.name}({', '.join(arguments)})"
-
-
-def _bind_argument(e: BoundExpr, kind: str) -> Expr:
-    value = get_row_form(e)
-    try:
-        return value if e.type.numeric or not needs_conversion(e.type, kind) else convert_for_column(value, kind)
-    except NoRowFormError:
-        return value
-
-
-async def _call(site: FunctionSite, text: str, kind: str, run: Run, *arguments: Value) -> Value:
-    """Call a function for the row executor."""
-    assert run.tx is not None
-    hold_view(run.tx)
-    value = await evaluate(site.routine, text, arguments, site.services, run.ctx, run.tx, site.busy_tables)
-    if isinstance(value, str) and kind in ("decimal", "wide"):
-        return Decimal(value)
-    return decode_zero_date(value) if isinstance(value, str) and kind in ("date", "datetime") else value

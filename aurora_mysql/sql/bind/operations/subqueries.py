@@ -3,33 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
 from sqlglot import exp
 
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison, make_comparer
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly
-from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged
+from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged, read_columns
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS, check_comparison, compare_rows
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, negate, share
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bind.stateful import StatefulStatement
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundSelect, OutputColumn
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select
-from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr
+from aurora_mysql.sql.bind.stateful import OuterReads, StatefulStatement
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, Parameter, get_written, strip_labels
+from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, Select, SeparateQuery
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
+from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, RowItem, Scalar
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
 from aurora_mysql.sql.functions.builtins import is_volatile_call
+from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
-from aurora_mysql.sql.plan.dependencies import resolve
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Operand
 
@@ -43,30 +41,34 @@ _NEGATED: dict[ComparisonOperator, ComparisonOperator] = {
 }
 
 
-def _bind_query(binder: Binder, node: exp.Expression, scope: Scope, width: int | None) -> tuple[BoundQuery, tree.Query]:
-    """Return a subquery and its row form. Raises 1241 unless it has `width` columns."""
-    node.meta[NAMELESS] = True
+def _bind_query(binder: Binder, node: exp.Expression, scope: Scope, width: int | None) -> Query:
+    """Bind a subquery. Raises 1241 unless it has `width` columns."""
+    NAMELESS.set(node, True)
     query, state = binder.queries.query(node, scope), binder.state
     if width is not None and len(query.columns) != width:
         raise mysql_error(ER.OPERAND_COLUMNS, width)
-    return query, state.supply(node, query.columns) if state is not None and scope is state.scope else query.row_form
+    if state is not None and scope is state.scope:
+        return state.supply(node, query, query.columns, state.list_outer_reads(node))
+    return query
 
 
 @binds(exp.Subquery, exp.Select, exp.Union, exp.Except, exp.Intersect)
-def _bind_scalar(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
+def _bind_scalar(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
     node = unwrap(node)
     # MySQL rounds a quotient only where it passes through a temporary table.
-    node.meta[EXACT] = not any(node.args.get(part) for part in ("group", "distinct", "windows"))
-    query, rows = _bind_query(binder, node, scope, 1)
-    e = BoundSubquery("subquery", query.columns[0].type.as_subquery_result(), query=query)
-    e.allows_several, e.is_conditional = bool(node.meta.get("ignore")), _is_conditional(node)
-    binder.add_row_form(e, None if e.allows_several else lambda *_: tree.Scalar(e.type, query=rows))
-    return cast_implicitly(binder, e, types.BOOL) if _is_bare_condition(node, query) else e
+    EXACT.set(node, not any(node.args.get(part) for part in ("group", "distinct", "windows")))
+    query = _bind_query(binder, node, scope, 1)
+    e = Scalar(query.columns[0].type.as_subquery_result(), operation="subquery", query=query)
+    e.allows_several = bool(IGNORES.get(node))
+    e.is_conditional = _is_conditional(node)
+    return cast_implicitly(e, types.BOOL) if _is_bare_condition(node, e.written_query) else e
 
 
-def _is_bare_condition(node: exp.Expression, query: BoundQuery) -> bool:
+def _is_bare_condition(node: exp.Expression, query: Query) -> bool:
     """Return True for ``(SELECT condition)``. MySQL replaces it by the condition, so a document gets true or false."""
-    if not isinstance(query, BoundSelect) or not isinstance(node, exp.Select) or query.items[0].type.kind != "bool":
+    if not isinstance(query, BoundSelect) or not isinstance(node, exp.Select):
+        return False
+    if get_written(query.items[0]).type.kind != "bool":
         return False
     return not (any(map(node.args.get, ("from_", "where", "having"))) or contains_aggregate(node.expressions[0]))
 
@@ -78,24 +80,24 @@ def selects_several(node: exp.Expression) -> bool:
     return isinstance(node, exp.Select) and len(node.expressions) > 1
 
 
-def _bind_row_item(binder: Binder, node: exp.Expression, scope: Scope, position: int, width: int) -> BoundExpr:
+def _bind_row_item(binder: Binder, node: exp.Expression, scope: Scope, position: int, width: int) -> Expr:
     """Bind one column of a subquery that stands for a row. The subquery runs once for each of its columns."""
     binder.context.check_repetitions()
-    query, rows = _bind_query(binder, node, scope, None)
+    query = _bind_query(binder, node, scope, None)
     if len(query.columns) != width:
         raise mysql_error(ER.OPERAND_COLUMNS, len(query.columns))
     if any(map(is_volatile_call, list_nodes(node))):
         raise unsupported("a nondeterministic subquery as the left row of a comparison")
-    t, source = query.columns[position].type, DerivedSource("", rows, width)
-    value = Select(sources=source, items=(ColumnRef(t, source=source, position=position),))
-    e = BoundSubquery("row_item", t.as_subquery_result(), query=query, position=position)
-    return binder.add_row_form(e, lambda *_: tree.Scalar(e.type, query=value))
+    t = query.columns[position].type
+    source = DerivedSource("", query, width)
+    item = Select(sources=source, items=(ColumnRef(t, source=source, position=position),))
+    return RowItem(t.as_subquery_result(), operation="row_item", query=query, position=position, item=item)
 
 
 @binds(exp.Exists)
-def bind_exists(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
-    query, rows = _bind_query(binder, unwrap(node.this if isinstance(node, exp.Exists) else node), scope, None)
-    return BoundSubquery("exists", types.BOOL, query=query, row_form=tree.Exists(types.BOOL, query=rows))
+def bind_exists(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
+    query = _bind_query(binder, unwrap(node.this if isinstance(node, exp.Exists) else node), scope, None)
+    return Exists(types.BOOL, operation="exists", query=query)
 
 
 def compare_with_query(
@@ -105,8 +107,8 @@ def compare_with_query(
     left: Sequence[exp.Expression],
     node: exp.Expression,
     scope: Scope,
-) -> BoundExpr:
-    """Bind the comparison of `left` with the rows of a query. `BoundSubquery` lists the operations."""
+) -> Expr:
+    """Bind the comparison of `left` with the rows of a query. `QueryComparison` lists the operations."""
     has_limit = node.args.get("limit") is not None
     if operation != "with_row":
         if has_limit and isinstance(node, exp.Select | exp.SetOperation):
@@ -116,95 +118,83 @@ def compare_with_query(
     may_be_row = may_be_row and (
         operation == "with_row" or (operator == "<>" if operation == "all" else operator == "=")
     )
-    query, rows = _bind_query(binder, node, scope, None if may_be_row else len(left))
+    query = _bind_query(binder, node, scope, None if may_be_row else len(left))
     if (width := len(query.columns)) > len(left):
         args = [_bind_row_item(binder, unwrap(left[0]), scope, position, width) for position in range(width)]
     else:
         args = [binder.bind(item, scope) for item in left]
-    e = BoundSubquery(operation, types.BOOL, args, query=query, operator=operator)
-    for arg, column in zip(e.args, query.columns, strict=True):
-        check_comparison(
-            binder.context, operator, arg, Operand(column.type, explicit=column.is_explicit and not arg.explicit)
-        )
-    if binder.context.written_value and binder.state is not None and scope is binder.state.scope and width == len(left):
-        e.row_form = _supply_comparison(binder.state, e, left, node)
-        return e
+    context = binder.context
+    for arg, column in zip(args, query.columns, strict=True):
+        check_comparison(context, operator, arg, Operand(column.type, explicit=column.is_explicit and not arg.explicit))
+    compare_row = partial(
+        _compare_with_row, context, args, query, _NEGATED[operator] if operation == "all" else operator
+    )
+    source, test = compare_row()
+    make = partial(QueryComparison, types.BOOL, args, query=query, test=test, source=source)
+    if context.written_value and binder.state is not None and isinstance(query, SeparateQuery) and width == len(left):
+        result = _supply_comparison(binder.state, query, list(zip(left, args, strict=True)), node)
+        return make(operation="with_row", operator="=", searches=(result,))
     if operation == "with_row":
-        return binder.add_row_form(
-            e, partial(_compare_with_row, rows) if binder.context.plan_ctx.stores_values else None
-        )
-    if operation == "all":
-        return binder.add_row_form(e, lambda context, _: negate(_quantify(context, e, rows, _NEGATED[operator])))
-    return binder.add_row_form(e, lambda context, _: _quantify(context, e, rows, operator))
+        searches = [Select(sources=source, items=(test,))] if context.plan_ctx.stores_values else []
+        return make(operation=operation, operator=operator, searches=searches)
+    searches = [Select(sources=source, where=(test,))]
+    plain = test if isinstance(test, Comparison) and test.args[0] is args[0] else None
+    if not (isinstance(query, Select) and _are_never_null([*args, *query.items], context)):
+        rows, unknown = compare_row()
+        searches.append(Select(sources=rows, where=(is_null(unknown),)))
+        if plain is not None:
+            # Unless the subject is NULL, an index can find the subquery's NULLs.
+            rows, unknown = compare_row()
+            searches.append(Select(sources=rows, where=(is_null(unknown.args[1]),)))
+    if plain is None or operation == "all" or operator != "=":
+        return make(operation=operation, operator=operator, searches=searches)
+    return InQuery(
+        types.BOOL,
+        args,
+        operation=operation,
+        query=query,
+        operator=operator,
+        test=test,
+        source=source,
+        searches=searches,
+        subject=args[0],
+        values=Select(sources=source, items=plain.args[1:]),
+        collation=plain.collation,
+    )
 
 
 def _supply_comparison(
-    state: StatefulStatement, e: BoundSubquery, left: Sequence[exp.Expression], query: exp.Expression
-) -> Expr:
+    state: StatefulStatement, query: SeparateQuery, left: OuterReads, node: exp.Expression
+) -> SeparateQuery:
     """Run the whole comparison as a statement, which can search an index instead of reading and locking all rows."""
     select = exp.Select()
-    select.args["expressions"] = [query.find_ancestor(exp.In, *COMPARISONS)]  # the comparison keeps its parent
-    subjects = [(item, arg) for item, arg in zip(left, e.args, strict=True) if not arg.is_literal]
-    rows = state.supply(select, [OutputColumn("", types.BOOL)], [*subjects, *state.list_outer_reads(query)])
-    return tree.Scalar(types.BOOL, query=rows)
+    select.args["expressions"] = [node.find_ancestor(exp.In, *COMPARISONS)]  # the comparison keeps its parent
+    subjects = [(item, arg) for item, arg in left if not arg.is_literal]
+    reads = [*subjects, *state.list_outer_reads(node)]
+    return state.supply(select, query.written, [OutputColumn("", types.BOOL)], reads)
 
 
-def _compare_with_source(
-    context: BindContext, e: BoundSubquery, query: tree.Query, operator: ComparisonOperator
+def _compare_with_row(
+    context: BindContext, args: Sequence[Expr], query: Query, operator: ComparisonOperator
 ) -> tuple[DerivedSource, Expr]:
-    source = DerivedSource("", query, len(e.query.columns))
-    refs = (ColumnRef(column.type, source=source, position=at) for at, column in enumerate(e.query.columns))
-    sides = [
-        BoundExpr("column", ref.type, row_form=ref, explicit=column.is_explicit and not arg.explicit)
-        for ref, column, arg in zip(refs, e.query.columns, e.args, strict=True)
-    ]
-    return source, compare_rows(context, operator, list(zip(e.args, sides, strict=True)))
-
-
-def _compare_with_row(query: tree.Query, context: BindContext, e: BoundSubquery) -> Expr:
-    """Return the comparison with the row of a query. A query without rows counts as a row of NULLs."""
-    empty = tree.And(types.BOOL, tuple(map(is_null, e.values))) if e.operator == "<=>" else constant(None)
-    source, test = _compare_with_source(context, e, query, e.operator)
-    return tree.Coalesce(types.BOOL, (tree.Scalar(types.BOOL, query=Select(sources=source, items=(test,))), empty))
-
-
-def _quantify(context: BindContext, e: BoundSubquery, query: tree.Query, operator: ComparisonOperator) -> Expr:
-    """Return ``left operator ANY (query)`` as a search for a row for which the comparison is true, or else NULL."""
-
-    def select_where(*, is_unknown: bool) -> tuple[Select, Expr]:
-        source, test = _compare_with_source(context, e, query, operator)
-        return Select(sources=source, where=(is_null(test) if is_unknown else test,)), test
-
-    matches, test = select_where(is_unknown=False)
-    exists: Expr = tree.Exists(types.BOOL, query=matches)
-    result, has_plain_subject = exists, isinstance(test, tree.Comparison) and test.operands[0] is e.values[0]
-    if not _are_never_null([*e.values, *(query.items if isinstance(query, Select) else (constant(None),))], context):
-        is_unknown: Expr = tree.Exists(types.BOOL, query=select_where(is_unknown=True)[0])
-        if has_plain_subject:
-            # Unless the subject is NULL, an index can find the subquery's NULLs.
-            rows, nulls = select_where(is_unknown=False)
-            has_null = tree.Exists(types.BOOL, query=replace(rows, where=(is_null(nulls.operands[1]),)))
-            is_unknown = tree.Case(types.BOOL, (is_null(e.values[0]), is_unknown, has_null))
-        result = tree.Case(types.BOOL, (exists, constant(1), is_unknown, constant(None), constant(0)))
-    operands = share(e.values, result), share(e.values, exists)
-    if operator != "=" or not isinstance(test, tree.Comparison) or not has_plain_subject:
-        return operands[0]
-    values = Select(sources=matches.sources, items=test.operands[1:])
-    return tree.InQuery(types.BOOL, operands, subject=test.operands[0], values=values, collation=test.collation)
+    """Return a new reader of `query`, and the comparison of `args` with its current row."""
+    source = DerivedSource("", query, len(query.columns))
+    pairs = list(zip(args, read_columns(source, query.columns), strict=True))
+    for (arg, side), column in zip(pairs, query.columns, strict=True):
+        side.operation = "column"
+        side.explicit = column.is_explicit and not arg.explicit
+    return source, make_comparer(context).compare_rows(operator, pairs)
 
 
 def _are_never_null(values: Sequence[Expr], context: BindContext) -> bool:
-    if context.has_null_rows:
-        return False
-    columns = [resolve(value, {}) for value in values]
-    return all(
-        isinstance(one, tree.Parameter)
+    return not context.has_null_rows and all(
+        isinstance(one, Parameter)
         or (
             isinstance(one, ColumnRef)
-            and isinstance(one.source, tree.TableSource)
+            and isinstance(one.source, TableSource)
             and not one.source.table.columns[one.position].nullable
         )
-        for one in columns
+        for one in map(strip_labels, values)
     )
 
 

@@ -12,17 +12,15 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
-from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, STATEFUL_READ
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue, SuppliedValue, get_row_form
-from aurora_mysql.sql.bound_tree.operators import ChangingNumber
-from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.calls import ChangingNumber, PythonCall, RoundedVariable, SessionValue
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, SuppliedValue
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
 from aurora_mysql.sql.functions.aggregates import call_name
@@ -39,23 +37,16 @@ _VARIABLE_DIGITS = 20
 _SECONDS = types.fixed_double(6)
 #: Functions that show a string's character set or bytes, and don't pass the string on.
 _READS_CHARSET = frozenset(("charset", "collation", "hex", "length", "octet_length", "bit_length"))
-_OPCODES = {"found_rows": opcodes.Session.FOUND_ROWS, "last_insert_id": opcodes.Session.LAST_INSERT_ID}
 
 
 def bind_session_value(
-    operation: str, read: SessionSource, t: SqlType, *, is_long: bool = False, args: Sequence[BoundExpr] = ()
+    operation: str, read: SessionSource, t: SqlType, *, is_long: bool = False, args: Sequence[Expr] = ()
 ) -> SessionValue:
     """Bind the value that `read` returns in each execution."""
-    e = SessionValue(operation, t, args, read=read, is_long=is_long, has_literals=t.kind == "string")
-    function = PythonFunction(lambda run: read(run.ctx, run.tx))
-    if operation in _OPCODES and not args:
-        e.row_form = tree.Call(t, opcode=_OPCODES[operation], fallback=function)
-    else:
-        e.row_form = tree.PythonCall(t, function=function)
-    return e
+    return SessionValue(t, args, operation=operation, read=read, is_long=is_long, has_literals=t.kind == "string")
 
 
-def _bind_variable(binder: Binder, operation: str, value: Value, read: SessionSource) -> BoundExpr:
+def _bind_variable(operation: str, value: Value, read: SessionSource) -> Expr:
     """Bind a variable with the type of its current `value`."""
     if value is None:
         return bind_constant(types.NULL, None)
@@ -64,7 +55,7 @@ def _bind_variable(binder: Binder, operation: str, value: Value, read: SessionSo
     if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
         int_part, _, fraction = (text := f"{value:f}").partition(".")
         t = wide(len(int_part.lstrip("-0")) + len(fraction[: types.MAX_SCALE]), len(fraction))
-        return binder.add_row_form(BoundLiteral(operation, t, value=text, written=text), None)
+        return BoundLiteral(t, operation=operation, value=text, written=text)
     t = value_type(value)
     return bind_session_value(operation, read, t, is_long=t.textual)
 
@@ -77,7 +68,7 @@ def find_variable_type(value: Value) -> SqlType | None:
 
 
 @binds(exp.SessionParameter)
-def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) -> BoundExpr:
+def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) -> Expr:
     variables, name = binder.context.plan_ctx.services.variables, node.name.lower()
     level = None if node.args.get("kind") is None else str(node.args["kind"]).lower().replace("local", "session")
     value = variables.get(name, binder.context.plan_ctx.ctx, level)
@@ -85,15 +76,15 @@ def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) 
         return bind_session_value(node.key, lambda ctx, tx: _to_double(variables.get(name, ctx, level)), _SECONDS)
     if value is None or not variables.has_stable_type(name):
         binder.context.cacheable = False
-    return _bind_variable(binder, node.key, value, lambda ctx, tx: variables.get(name, ctx, level))
+    return _bind_variable(node.key, value, lambda ctx, tx: variables.get(name, ctx, level))
 
 
 @binds(exp.Parameter)
-def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundExpr:
+def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> Expr:
     """Bind ``@name``. As in MySQL, a variable that the statement assigns keeps the type that it had before."""
     plan_ctx, name = binder.context.plan_ctx, node.name.lower()
     value = plan_ctx.ctx.user_variables.get(name)
-    is_marked = STATEFUL_READ in node.meta
+    is_marked = STATEFUL_READ.is_on(node)
     may_change = is_marked or name in plan_ctx.assigned_variables
     binder.context.cacheable &= name in plan_ctx.typed_variables and not may_change
     if not may_change:
@@ -102,25 +93,18 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundE
             return replace(bind_constant(types.NULL, None), operation=operation)
         if isinstance(value, CollatedText) and value_type(value).byte_codec and not _stands_alone(node):
             value = str(value)  # as utf8mb4, it combines with any text without a loss
-        fixed = _bind_variable(binder, node.key, value, lambda ctx, tx: _read_unchanged(ctx, name))
-        if name in plan_ctx.typed_variables:
-            operands = (tree.Constant(types.STRING, value=name),)
-            fallback = PythonFunction(lambda run, _: _read_unchanged(run.ctx, name))
-            fixed.row_form = tree.Call(fixed.type, operands, opcode=opcodes.Session.USER_VARIABLE, fallback=fallback)
+        fixed = _bind_variable(node.key, value, lambda ctx, tx: _read_unchanged(ctx, name))
+        if name in plan_ctx.typed_variables and isinstance(fixed, SessionValue):
+            fixed.typed_variable = name
         return fixed
     t = value_type(value)
     text_type = t if t.kind == "binary" else types.STRING
-    e: BoundExpr = bind_session_value(node.key, partial(_read, name, text_type), text_type, is_long=True)
+    e = bind_session_value(node.key, partial(_read, name, text_type), text_type, is_long=True)
     if t.numeric:
-        e = ChangingNumber(
-            node.key, types.decimal(_VARIABLE_DIGITS + t.scale, t.scale) if t.kind == "decimal" else t, (e,)
-        )
-    read_type = e.type
-    is_stateful = binder.state is not None and (is_marked or name in binder.state.variables)
-    e.row_form = make_variable_read(
-        read_type, lambda run: _read(name, read_type, run.ctx, None), is_stateful=is_stateful
-    )
-    return e
+        t = types.decimal(_VARIABLE_DIGITS + t.scale, t.scale) if t.kind == "decimal" else t
+        e = ChangingNumber(widen_variable(t), operation=node.key, read=partial(_read, name, t), read_text=e.read)
+    e.is_stateful = binder.state is not None and (is_marked or name in binder.state.variables)
+    return round_variable(e, t)
 
 
 def _stands_alone(node: exp.Parameter) -> bool:
@@ -132,12 +116,12 @@ def _stands_alone(node: exp.Parameter) -> bool:
 
 
 @binds(exp.Placeholder)
-def _bind_outer_value(_: Binder, node: exp.Placeholder, __: Scope) -> BoundExpr:
+def _bind_outer_value(_: Binder, node: exp.Placeholder, __: Scope) -> Expr:
     """Bind a value from the row of a stateful statement, in a subquery that runs by itself."""
-    if OUTER_VALUE not in node.meta:
+    if not OUTER_VALUE.is_on(node):
         raise unsupported(node.sql(dialect="mysql")[:64])
-    e: SuppliedValue = node.meta[OUTER_VALUE]
-    return replace(e, row_form=tree.PythonCall(e.type, function=PythonFunction(lambda run: run.params[e.index])))
+    e: SuppliedValue = OUTER_VALUE.read(node)
+    return replace(e)
 
 
 def _read_unchanged(ctx: SessionContext, name: str) -> Value:
@@ -153,29 +137,25 @@ def convert_variable(value: Value, t: SqlType) -> Value:
     return None if value is None else _CONVERTERS.get(t.kind, format_variable)(value)
 
 
-def make_variable_read(
-    t: SqlType, read: Callable[..., Value], operands: tuple[Expr, ...] = (), *, is_stateful: bool
-) -> Expr:
-    """Read a variable as a value of type `t`. It `is_stateful` if it may change from one row to the next."""
-    exact = types.decimal(types.MAX_DIGITS, 0) if t.integral else t
-    value = tree.PythonCall(exact, operands, function=PythonFunction(read), is_stateful=is_stateful)
-    return (
-        tree.RoundedVariable(t, (value,), opcode=opcodes.Convert.INT if t.kind == "int" else opcodes.Convert.NUMBER)
-        if t.integral
-        else value
-    )
+def widen_variable(t: SqlType) -> SqlType:
+    """Return the type in which a changing variable of type `t` is read. An integer may have gained a fraction."""
+    return types.decimal(types.MAX_DIGITS, 0) if t.integral else t
+
+
+def round_variable(value: Expr, t: SqlType) -> Expr:
+    """Give a value of the type `widen_variable(t)` the type `t`."""
+    return RoundedVariable(t, (value,), operation=value.operation) if t.integral else value
 
 
 @binds(exp.PropertyEQ)
-def _bind_assignment(binder: Binder, node: exp.PropertyEQ, scope: Scope) -> BoundExpr:
+def _bind_assignment(binder: Binder, node: exp.PropertyEQ, scope: Scope) -> Expr:
     if not isinstance(node.this, exp.Parameter):
         raise mysql_error(ER.PARSE_ERROR, ":=", 1)
     binder.context.has_assignment, binder.context.cacheable = True, False
     e = binder.bind(node.expression, scope)
     t = e.type.without_declaration()
     assign = PythonFunction(partial(_assign, node.this.name.lower(), t))
-    value = tree.PythonCall(t, (get_row_form(e),), function=assign, is_stateful=True)
-    return BoundExpr("propertyeq", t, (e,), row_form=value)
+    return PythonCall(t, (e,), operation="propertyeq", function=assign, is_stateful=True)
 
 
 def _assign(name: str, t: SqlType, run: Run, value: Value) -> Value:

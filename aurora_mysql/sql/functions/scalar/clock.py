@@ -14,7 +14,7 @@ from aurora_mysql.sql.functions.scalar.temporal_conversion import list_strings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.type_rules.typed import Typed
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
 from aurora_mysql.sql.udf.temporal_text import read_moment
 
 #: Unix timestamps end with 3001-01-18 23:59:59.999999 UTC.
@@ -23,7 +23,7 @@ UNIX_TIME_END = 32_536_771_200
 READS_UTC: dict[str, bool] = {}
 
 
-def _derive_current_type(kind: str, args: Sequence[Typed]) -> SqlType:
+def _derive_current_type(kind: TypeKind, args: Sequence[Typed]) -> SqlType:
     literal = (args[0].value or 0) if args and args[0].is_literal else 0
     try:
         digits = int(literal)
@@ -35,7 +35,7 @@ def _derive_current_type(kind: str, args: Sequence[Typed]) -> SqlType:
 
 
 def _current(
-    kind: str,
+    kind: TypeKind,
     *names: str,
     utc: bool = False,
     volatility: Volatility = Volatility.STABLE,

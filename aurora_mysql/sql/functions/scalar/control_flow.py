@@ -7,9 +7,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
+from aurora_mysql.sql.functions.parameters import DOUBLE
 from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, declare, first_length, special
-from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
@@ -28,9 +27,7 @@ declare("name_const", arity=2)
 special("any_value", arity=1, max_length=first_length, passes_argument=True)
 
 
-@builtin("isnull", args=(ANY,), returns=types.BOOL, sql="({0} IS NULL)", handles_null=True)
-def isnull(value: Value) -> int:
-    return int(value is None)
+declare("isnull", arity=1, returns=types.BOOL)
 
 
 #: The parser gives a call the second name, so that sqlglot doesn't take it for an interval.

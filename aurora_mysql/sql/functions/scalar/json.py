@@ -14,7 +14,7 @@ from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree.expressions import BoundCast
+from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
 from aurora_mysql.sql.functions.registry import builtin, declare, special
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES

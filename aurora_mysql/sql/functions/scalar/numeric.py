@@ -10,7 +10,7 @@ from functools import partial
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.parameters import DOUBLE
 from aurora_mysql.sql.functions.registry import FIRST, Volatility, builtin, declare
@@ -166,12 +166,12 @@ def _round_integer(value: int, places: int, half: bool) -> int:
     return rounded if value >= 0 else -rounded
 
 
-def find_integer_literal(e: BoundExpr) -> BoundExpr:
+def find_integer_literal(e: Expr) -> Expr:
     """Return the node to pin for :func:`read_constant_integer`: `e`, or the integer that it negates."""
     return e.args[0] if e.operation == "neg" and e.args and e.args[0].type.kind in ("int", "uint") else e
 
 
-def read_constant_integer(e: BoundExpr) -> int | None:
+def read_constant_integer(e: Expr) -> int | None:
     """Return the integer value of a pinned literal or of a negated integer literal, or else None.
 
     A literal that is not an integer is rounded and clamped to ±100.

@@ -8,7 +8,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -166,7 +166,7 @@ def insert(value: str, start: int, length: int, replacement: str) -> str:
     return value[: start - 1] + replacement + value[end:]
 
 
-def _list_replace_pins(args: Sequence[BoundExpr]) -> Sequence[Typed]:
+def _list_replace_pins(args: Sequence[Expr]) -> Sequence[Typed]:
     """Pin the strings from the third level of nested calls on, where a size guard for each level is slow to plan."""
     inner = [args[0], *args[0].args[:1]]
     return args[1:] if inner[-1].args and any(e.operation == "replace" for e in inner) else ()

@@ -9,7 +9,7 @@ from typing import AnyStr
 from sqlglot import exp
 
 from aurora_mysql.core.programs import opcodes
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.functions.parameters import INT, STRING
 from aurora_mysql.sql.functions.registry import (
     FIRST,
@@ -72,7 +72,7 @@ def right(value: str, count: int) -> str:
 _part_of_string = partial(builtin, returns=SAME_STRING, keeps_characters=True, max_length=first_length, bytewise=FIRST)
 
 
-def _list_delimiter_pins(args: Sequence[BoundExpr]) -> Sequence[Typed]:
+def _list_delimiter_pins(args: Sequence[Expr]) -> Sequence[Typed]:
     delimiter, count = args[1], find_integer_literal(args[2])
     return (delimiter, count) if isinstance(delimiter.value, str) and delimiter.value and count.is_literal else ()
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.collations.keys import sorts_by_code_point
 from aurora_mysql.catalog.values.wide_decimal import SCALE
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat
 from aurora_mysql.sql.lower.duckdb import wide_decimals, zero_dates
 from aurora_mysql.sql.lower.duckdb.bits import lower_bit_aggregate
@@ -76,7 +76,7 @@ def _exempt_from_guards(sql: str) -> str:
 
 
 @lowers("any_value")
-def _lower_any_value(lowering: Lowering, node: BoundExpr) -> TypedSql:
+def _lower_any_value(lowering: Lowering, node: Expr) -> TypedSql:
     """Lower ANY_VALUE where it doesn't choose among the rows of a group."""
     (e,) = lowering.lower_args(node)
     return with_sql(node, e.sql, collated=e.collated)
@@ -129,7 +129,7 @@ def _write_extreme(name: str, e: TypedSql) -> str:
     return f"{name}({e.sql})"
 
 
-def _write_sum_or_average(builder: Builder, node: BoundExpr, n: TypedSql, distinct: str, over: str) -> str:
+def _write_sum_or_average(builder: Builder, node: Expr, n: TypedSql, distinct: str, over: str) -> str:
     t, is_sum = node.type, node.operation == "sum"
     if t.kind == "double":
         return f"{node.operation}({distinct}{n.sql}){over}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from decimal import Decimal
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, IntegerRangeCheck
 from aurora_mysql.sql.lower.duckdb import wide_decimals
 from aurora_mysql.sql.lower.duckdb.builder import Builder
@@ -269,7 +269,7 @@ def _lower_range_check(lowering: Lowering, node: IntegerRangeCheck) -> str:
 
 
 @lowers("neg")
-def _lower_negation(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_negation(lowering: Lowering, node: Expr) -> str:
     n = as_number(lowering.lower(node.args[0]))
     if n.type.integral and node.type.kind == "decimal":
         return f"(-CAST({n.sql} AS {types.duckdb_type(node.type)}))"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_unsigned, evaluate_once
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
@@ -15,7 +15,7 @@ _DEFAULT_BYTES = 16
 
 
 @lowers(*_SYMBOLS)
-def _lower_combination(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_combination(lowering: Lowering, node: Expr) -> str:
     op, (a, c) = _SYMBOLS[node.operation], lowering.lower_args(node)
     if node.type.kind != "binary":
         return _combine_sql(op, as_unsigned(a), as_unsigned(c))
@@ -33,7 +33,7 @@ def _combine_sql(op: str, x: str, y: str) -> str:
 
 
 @lowers("bitwiseleftshift", "bitwiserightshift")
-def _lower_shift(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_shift(lowering: Lowering, node: Expr) -> str:
     e, distance = lowering.lower_args(node)
     count, is_left = as_unsigned(distance), node.operation == "bitwiseleftshift"
     if node.type.kind == "binary":
@@ -45,7 +45,7 @@ def _lower_shift(lowering: Lowering, node: BoundExpr) -> str:
 
 
 @lowers("bitwisenot")
-def _lower_inversion(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_inversion(lowering: Lowering, node: Expr) -> str:
     e = lowering.lower(node.args[0])
     if node.type.kind == "binary":
         return f"my_invert_bytes({e.sql})"

@@ -1,4 +1,4 @@
-"""Lowers CASE, IF, IFNULL and COALESCE.
+"""Lowers CASE, IF, IFNULL, NULLIF and COALESCE.
 
 A DuckDB column has one scale, so a node with a `BranchScale` has further forms that choose among its branches' texts.
 Arithmetic and most functions use the number, and so give the scale of the whole expression, as in MySQL.
@@ -8,24 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.operators import BoundCase
 from aurora_mysql.sql.lower.duckdb.arithmetic import narrow_branches
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
-from aurora_mysql.sql.lower.duckdb.comparison_keys import search_operand, strip_collation, strip_inherited_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation, strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.expression import (
     BranchText,
     TypedSql,
-    as_boolean,
     as_number,
     as_stored_string,
     as_string,
     with_sql,
 )
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
-from aurora_mysql.sql.lower.duckdb.operators import compare
 from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation
-from aurora_mysql.sql.type_rules.comparisons import prepare_case
 from aurora_mysql.sql.type_rules.types import SqlType
 
 
@@ -46,7 +43,7 @@ def convert_branches(items: Sequence[TypedSql], t: SqlType) -> list[str]:
     ]
 
 
-def lower_choice(node: BoundExpr, branches: Sequence[TypedSql], choose: Callable[[list[str]], str]) -> TypedSql:
+def lower_choice(node: Expr, branches: Sequence[TypedSql], choose: Callable[[list[str]], str]) -> TypedSql:
     """Return the SQL of `node` and of its texts. `choose` writes the SQL that picks one of the branches."""
     e = with_sql(node, choose(convert_branches(branches, node.type)))
     if node.branch_scale is not None:
@@ -57,22 +54,23 @@ def lower_choice(node: BoundExpr, branches: Sequence[TypedSql], choose: Callable
 
 
 @lowers("coalesce", "ifnull")
-def _lower_coalesce(lowering: Lowering, node: BoundExpr) -> str | TypedSql:
+def _lower_coalesce(lowering: Lowering, node: Expr) -> str | TypedSql:
     args = lowering.lower_args(node)
     e = lower_choice(node, args, lambda sqls: f"COALESCE({', '.join(sqls)})")
     return "NULL" if node.type.kind == "null" else strip_inherited_collation(e, args)
 
 
+@lowers("nullif")
+def _lower_nullif(lowering: Lowering, node: Expr) -> TypedSql:
+    value, is_equal = lowering.lower_args(node)
+    result = f"CAST({value.sql} AS BIGINT)" if value.type.kind == "bool" else value.sql
+    e = with_sql(node, f"CASE WHEN {is_equal.sql} THEN NULL ELSE {result} END")
+    return strip_inherited_collation(e, list(map(lowering.lower, node.operands)))
+
+
 @lowers(BoundCase)
 def _lower_case(lowering: Lowering, node: BoundCase) -> TypedSql:
-    tested = map(lowering.lower, node.conditions)
-    if node.has_subject:
-        subject = lowering.lower(node.args[0])
-        pairs = (prepare_case(subject, e, search_operand) for e in tested)
-        conditions = [compare(lowering.builder, "=", *pair, is_listed=True) for pair in pairs]
-    else:
-        # Unlike other conditions, these convert a JSON value to a number.
-        conditions = [as_boolean(as_number(e) if e.type.kind == "json" else e) for e in tested]
+    conditions = list(map(lowering.lower_condition, node.conditions))
 
     def choose(sqls: list[str]) -> str:
         body = " ".join(f"WHEN {test} THEN {result}" for test, result in zip(conditions, sqls, strict=False))

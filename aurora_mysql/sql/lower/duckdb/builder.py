@@ -42,8 +42,6 @@ class Builder:
     #: The 0-based number of the current row, which selects the value of RAND(seed). If the clause has none, the
     #: expressions that identify the row.
     row_number: str | list[str] = "row_number() OVER () - 1"
-    #: The condition of WHERE, ON or HAVING is being lowered.
-    is_in_condition: bool = False
 
     def __post_init__(self) -> None:
         self._aliases = itertools.count(1)

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, Charset, get_charset
 from aurora_mysql.catalog.values.zero_date import IRREGULAR_BASE_DAY, DateRules
-from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
-from aurora_mysql.sql.bound_tree.operators import ColumnConversion
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.operators import BoundCast, ColumnConversion
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.comparison_keys import apply_collation, strip_collation
@@ -199,25 +199,25 @@ def cast_to(e: TypedSql, t: SqlType) -> str:
 
 
 @lowers("collate")
-def _lower_collate(lowering: Lowering, node: BoundExpr) -> TypedSql:
+def _lower_collate(lowering: Lowering, node: Expr) -> TypedSql:
     return apply_collation(lowering.lower(node.args[0]), str(node.type.collation))
 
 
 @lowers("year_start")
-def _lower_year_start(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_year_start(lowering: Lowering, node: Expr) -> str:
     year = lowering.lower(node.args[0]).sql
     encoded = f"DATE '1970-01-01' + CAST({IRREGULAR_BASE_DAY} + CAST({year} AS INTEGER) * 13 * 32 AS INTEGER)"
     return f"CASE WHEN {year} = 0 THEN {zero_literal('date')} ELSE {encoded} END"
 
 
 @lowers("of_column", "implicit_cast", shares_operands=False)
-def _lower_declared_value(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_declared_value(lowering: Lowering, node: Expr) -> str:
     sql = cast_to(lowering.lower(node.args[0]), node.type)
     return f"CAST({sql} AS FLOAT)" if node.type.kind == "float" else sql
 
 
 @lowers("program_variable", shares_operands=False)
-def _lower_variable_value(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_variable_value(lowering: Lowering, node: Expr) -> str:
     if node.type.kind in ("date", "datetime") and node.args[0].type.kind == "string":
         # The text is a valid date, and DuckDB can skip blocks of rows with a plain constant.
         return f"TRY_CAST({lowering.lower(node.args[0]).sql} AS {types.duckdb_type(node.type)})"

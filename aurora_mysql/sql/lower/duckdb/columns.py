@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
 from aurora_mysql.sql.lower.duckdb.comparison_keys import collated_sql, strip_collation
@@ -43,8 +43,13 @@ def read_column(lowering: Lowering, column: RelationColumn) -> TypedSql:
     return e
 
 
-@lowers("column", shares_operands=False)
-def _lower_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
+@lowers(ColumnRef, "column", shares_operands=False)
+def _lower_column(lowering: Lowering, node: Expr) -> TypedSql:
+    if isinstance(node, ColumnRef) and node.origin is None:
+        return lowering.names.compared_row[node.position]
+    if node.operation == "stored_column":
+        lowering.record_table(node.origin.relation)
+        return TypedSql(lowering.names.columns[node.origin].sql, node.type)
     e = read_column(lowering, node.origin)
     if node.branch_scale is not None:
         text = lowering.names.columns[node.origin].text_sql
@@ -52,14 +57,8 @@ def _lower_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
     return e
 
 
-@lowers("stored_column", shares_operands=False)
-def _lower_stored_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
-    lowering.record_table(node.origin.relation)
-    return TypedSql(lowering.names.columns[node.origin].sql, node.type)
-
-
 @lowers("instant_text", shares_operands=False)
-def _lower_instant_text(lowering: Lowering, node: BoundExpr) -> str:
+def _lower_instant_text(lowering: Lowering, node: Expr) -> str:
     local = lowering.lower(node.args[0])
     utc = TypedSql(local.utc_sql, local.type)
     return f"({as_string(utc)} || CASE WHEN {as_boolean(utc)} THEN '+00:00' ELSE '' END)"

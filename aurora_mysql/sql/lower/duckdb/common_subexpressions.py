@@ -37,7 +37,7 @@ class Subexpressions:
     def __init__(self) -> None:
         #: The SQL for each placeholder, and the reverse.
         self._sqls: dict[str, str] = {}
-        self._placeholders: dict[str, str] = {}
+        self._placeholders: dict[tuple[str, TypedSql | None], str] = {}
         #: The facts about the operand behind each placeholder.
         self._facts: dict[str, SqlFacts] = {}
         #: The lambda depth of each SQL string that has lambdas.
@@ -50,8 +50,8 @@ class Subexpressions:
             if not sql or not (e.facts.is_random or is_long(sql)):
                 return sql
             placeholder = f"{SUBEXPRESSION_MARK}{len(self._sqls)}{SUBEXPRESSION_MARK}"
-            if not e.facts.is_random:  # Two calls of UUID() have the same text, but not the same value.
-                placeholder = self._placeholders.setdefault(sql, placeholder)
+            # Two calls of UUID() have the same text, but not the same value.
+            placeholder = self._placeholders.setdefault((sql, e if e.facts.is_random else None), placeholder)
             self._sqls[placeholder], self._facts[placeholder] = sql, e.facts
             return placeholder
 

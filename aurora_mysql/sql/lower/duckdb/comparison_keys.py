@@ -12,13 +12,10 @@ from aurora_mysql.catalog.collations.keys import (
 )
 from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, as_number, as_string
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm
 from aurora_mysql.sql.type_rules.collations import (
     CONNECTION_COLLATION,
-    NONE,
-    combine_collations,
     derive_collated_type,
     is_ci,
     is_implicit_collation,
@@ -128,14 +125,6 @@ def apply_collation(e: TypedSql, name: str) -> TypedSql:
     elif common and not e.collated:
         sql = f"({sql} COLLATE {duckdb_collation(name)})"
     return TypedSql(sql, derive_collated_type(e, name), explicit=True, collated=common, has_literals=e.has_literals)
-
-
-def adopt_left_collation(builder: Builder, a: TypedSql, c: TypedSql) -> TypedSql:
-    """Return `c`, a value in a list of rows compared with `a`, in the collation of `a` if the two conflict."""
-    connection = builder.settings.collation_connection
-    if a.type.kind != "string" or c.type.kind != "string" or combine_collations([a, c], connection)[1] != NONE:
-        return c
-    return apply_collation(c, a.type.collation or connection)
 
 
 def search_operand(e: TypedSql) -> TypedSql:

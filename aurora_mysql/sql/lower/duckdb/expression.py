@@ -1,4 +1,4 @@
-"""`TypedSql`, the result of lowering an expression, and MySQL's implicit conversions between types."""
+"""`TypedSql`, the result of lowering an expression, and the SQL of MySQL's conversions between types."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import number_warning, string_double
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_number_type
 from aurora_mysql.sql.type_rules.typed import Typed
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
 from aurora_mysql.sql.udf.json_scalars import get_type_code
 
 _Converted = TypeVar("_Converted", str, "TypedSql")
@@ -60,8 +60,6 @@ class TypedSql(Typed):
     one_case: SingleCase | None = None
     #: Set by `Lowering.lower`. The result of a conversion has none.
     facts: SqlFacts = field(default_factory=SqlFacts)
-    #: The SQL of `BoundExpr.as_text`.
-    as_text: TypedSql | None = field(default=None, init=False)
     #: Set for a DECIMAL whose scale depends on the row. A changed copy has the scale of its type.
     branch_text: BranchText | None = field(default=None, init=False)
 
@@ -377,7 +375,7 @@ def as_boolean(e: TypedSql) -> str:
     return f"({as_number(e).sql} <> 0)"
 
 
-def zero_literal(kind: str) -> str:
+def zero_literal(kind: TypeKind) -> str:
     """Return DuckDB's representation of '0000-00-00' for `kind`, "date" or "datetime"."""
     if kind == "date":
         return f"CAST('{encode_zero_date(ZERO_DATE)}' AS DATE)"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupedColumn, GroupKey, RollupFlags
-from aurora_mysql.sql.bound_tree.tree import Block
+from aurora_mysql.sql.bound_tree.expressions import get_written
+from aurora_mysql.sql.bound_tree.groups import Block, GroupedColumn, GroupKey, Groups, RollupFlags
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     bytewise,
     collated_sql,
@@ -18,44 +18,44 @@ from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm
 from aurora_mysql.sql.type_rules.collations import is_ci
 
 
-def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) -> str:
+def lower_group_by(lowering: Lowering, block: Block, groups: Groups) -> str:
     """Return the GROUP BY clause, or '' if there are no keys, and record the values of the keys in a group."""
     group, listed = GroupSql(), []
-    for item in grouping.keys:
-        (node,) = item.args
+    for item in groups.values:
+        node = get_written(item.args[0])
         e = round_to_display_scale(lowering.lower(node))
         key = group_key(e)
         if e.type.kind == "null":
             key = "CAST(NULL AS VARCHAR)"
-        elif grouping.rollup and all(part.origin is None for part in node.walk()):
+        elif groups.is_rollup and all(part.origin is None for part in node.walk()):
             key = f"coalesce({key}, NULL)"  # DuckDB takes a bare literal for a position
-        is_repeated = grouping.rollup and item.number == len(group.keys) and key in group.keys
+        is_repeated = groups.is_rollup and item.number == len(group.keys) and key in group.keys
         while is_repeated and key in group.keys:
             key = f"coalesce({key}, NULL)"  # DuckDB rolls up equal expressions together
         is_collated = e.type.kind == "string" and is_ci(e.type.collation)
         value = with_sql(item, key, collated=e.collated or is_collated)
-        if e.utc_sql and not grouping.rollup:
+        if e.utc_sql and not groups.is_rollup:
             value.utc_sql = f"min({e.utc_sql})"
         group.keys.append(key)
-        if e.one_case is not None and not grouping.rollup:
+        if e.one_case is not None and not groups.is_rollup:
             lowering.builder.assume(e.one_case)
             key = bytewise(e.sql)
             value = with_sql(item, collated_sql(TypedSql(key, e.type)), collated=True, one_case=e.one_case)
         # Equal strings may be spelled differently. The group shows the spelling of its first row.
-        first = f"CASE WHEN GROUPING({key}) = 0 THEN first({e.sql}) END" if grouping.rollup else f"first({e.sql})"
+        first = f"CASE WHEN GROUPING({key}) = 0 THEN first({e.sql}) END" if groups.is_rollup else f"first({e.sql})"
         group.values.append(TypedSql(first, e.type) if needs_group_key(e) else value)
         group.values[-1].facts = lowering.known[node].facts
-        if grouping.rollup:
+        if groups.is_rollup:
             group.totals_order += [SortTerm(f"GROUPING({key})"), make_sort_term(group.values[-1])]
-        if not (is_redundant := node.origin in grouping.redundant):
+        if not (is_redundant := node.origin in groups.redundant):
             listed.append(key)
         if node.origin is not None and not is_repeated:
-            has_spellings = e.collated and is_collated and e.one_case is None and not grouping.rollup
+            has_spellings = e.collated and is_collated and e.one_case is None and not groups.is_rollup
             reads_first = is_redundant or has_spellings or needs_group_key(e)
             group.columns[node.origin] = with_sql(item, first, collated=e.collated) if reads_first else value
     lowering.names.blocks[block].group = group
     keys = ", ".join(listed)
-    return f" GROUP BY ROLLUP ({keys})" if grouping.rollup else keys and f" GROUP BY {keys}"
+    return f" GROUP BY ROLLUP ({keys})" if groups.is_rollup else keys and f" GROUP BY {keys}"
 
 
 def _get_group(lowering: Lowering, block: Block) -> GroupSql:
@@ -71,7 +71,8 @@ def _lower_key(lowering: Lowering, node: GroupKey) -> TypedSql:
 
 @lowers(GroupedColumn, shares_operands=False)
 def _lower_column(lowering: Lowering, node: GroupedColumn) -> str | TypedSql:
-    block, (column,) = lowering.names.blocks[node.block], node.args
+    block = lowering.names.blocks[node.block]
+    column = node.column
     e = lowering.lower(column)
     if (value := _get_group(lowering, node.block).columns.get(column.origin)) is not None:
         return value

@@ -5,26 +5,27 @@ from __future__ import annotations
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.errors import ER
-from aurora_mysql.sql.bound_tree.operators import BoundLike
-from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, search_operand
+from aurora_mysql.sql.bound_tree.conversions import make_searched
+from aurora_mysql.sql.bound_tree.predicates import BoundLike, PrefixMatch
+from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_string, evaluate_once, text_literal
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, is_binary_operation, is_ci
 from aurora_mysql.sql.type_rules.comparisons import adopt_character_set, has_plain_like
 
 
-@lowers(BoundLike)
+@lowers(BoundLike, PrefixMatch)
 def _lower_like(lowering: Lowering, node: BoundLike) -> str:
-    e, pattern, *escapes = lowering.lower_args(node)
-    e, pattern = adopt_character_set(search_operand(e), pattern)
+    e, pattern = map(lowering.lower, adopt_character_set(make_searched(node.args[0]), node.args[1]))
+    escapes = list(map(lowering.lower, node.args[2:]))
     error = f"error('AURORA:{ER.WRONG_ARGUMENTS}:ESCAPE')"
     checked = f"CASE WHEN length({{0}}) > 1 THEN {error} ELSE COALESCE({{0}}, chr(92)) END"
     escape = evaluate_once(as_string(escapes[0]), checked.format) if node.escape is None else text_literal(node.escape)
     if is_binary_operation([e, pattern]):
         sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {escape})"
-    elif (plain := node.plain_pattern) is None or not has_plain_like(e, node.collation):
-        sql = f"my_like_in({as_string(e)}, {as_string(pattern)}, {escape}, '{node.collation}')"
-    elif is_ci(node.collation):
+    elif (plain := node.plain_pattern) is None or not has_plain_like(e, node.match_collation):
+        sql = f"my_like_in({as_string(e)}, {as_string(pattern)}, {escape}, '{node.match_collation}')"
+    elif is_ci(node.match_collation):
         lowering.builder.assume(e.one_case)
         return _match_ignoring_case(e, plain, negated=node.is_negated)
     elif e.collated:

@@ -7,8 +7,15 @@ from decimal import Decimal
 
 from aurora_mysql.catalog.values.wide_decimal import to_bignum
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue, SuppliedValue
-from aurora_mysql.sql.bound_tree.operators import ChangingNumber
+from aurora_mysql.sql.bound_tree.calls import ChangingNumber, RoundedVariable, SessionValue
+from aurora_mysql.sql.bound_tree.expressions import (
+    BoundLiteral,
+    Constant,
+    Expr,
+    Parameter,
+    RepeatedParameter,
+    SuppliedValue,
+)
 from aurora_mysql.sql.lower.duckdb.casts import convert_charset
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_double, blob_literal, text_literal, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
@@ -20,17 +27,15 @@ from aurora_mysql.sql.type_rules import types
 _MAX_INLINE_BYTES = 1 << 16
 
 
-@lowers(BoundLiteral)
+@lowers(BoundLiteral, Constant, Parameter, RepeatedParameter)
 def _lower_literal(lowering: Lowering, node: BoundLiteral) -> TypedSql:
     builder, value = lowering.builder, node.value
-    if node.parameter is not None:
-        sql = f"CAST({builder.param(node.parameter)} AS {types.duckdb_type(node.type)})"
+    if isinstance(node, Parameter | RepeatedParameter):
+        sql = f"CAST({builder.param(node.index)} AS {types.duckdb_type(node.type)})"
         return with_sql(node, sql, bind=builder.param)
     if node.type.textual and len(value) > _MAX_INLINE_BYTES:
         return with_sql(node, builder.bind_session_value(lambda ctx, tx: value, node.type))
-    e = with_sql(node, _write_constant(node))
-    e.as_text = None if node.as_text is None else lowering.lower(node.as_text)
-    return e
+    return with_sql(node, _write_constant(node))
 
 
 def _write_constant(node: BoundLiteral) -> str:
@@ -55,12 +60,11 @@ def _write_constant(node: BoundLiteral) -> str:
 
 
 @lowers("introducer", shares_operands=False)
-def _lower_introducer(lowering: Lowering, node: BoundExpr) -> str | TypedSql:
+def _lower_introducer(lowering: Lowering, node: Expr) -> str | TypedSql:
     e = lowering.lower(node.args[0])
     if node.is_literal:
         return with_sql(node, e.sql, bind=e.bind)
     data = TypedSql(as_blob(e), types.BINARY)
-    data.as_text = None if node.as_text is None else lowering.lower(node.as_text)
     return data if node.type.charset is None else convert_charset(data, node.type.charset).sql
 
 
@@ -88,16 +92,19 @@ def _keep(value: Value) -> Value:
     return value
 
 
-@lowers(ChangingNumber)
-def _lower_changing_number(lowering: Lowering, node: BoundExpr) -> str:
-    text, duckdb_type = lowering.lower(node.args[0]), types.duckdb_type(node.type)
+@lowers(ChangingNumber, RoundedVariable)
+def _lower_changing_number(lowering: Lowering, node: Expr) -> str:
+    variable = node.args[0] if node.args else node
+    assert isinstance(variable, ChangingNumber)
+    text = TypedSql(lowering.builder.bind_session_value(variable.read_text, types.STRING), types.STRING)
     if node.type.kind == "double":
         return as_double(text)
+    duckdb_type = types.duckdb_type(node.type)
     return f"COALESCE(TRY_CAST({text.sql} AS {duckdb_type}), TRY_CAST({as_double(text)} AS {duckdb_type}))"
 
 
 @lowers("propertyeq", shares_operands=False)
-def _lower_assigned_value(lowering: Lowering, node: BoundExpr) -> TypedSql:
+def _lower_assigned_value(lowering: Lowering, node: Expr) -> TypedSql:
     """Return only the value of ``@v := value``. The row executor assigns it."""
     e = lowering.lower(node.args[0])
     return with_sql(node, f"({e.sql})", collated=e.collated)

@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundConnective, BoundIn
+from aurora_mysql.sql.bound_tree.expressions import Expr, Let
+from aurora_mysql.sql.bound_tree.predicates import Connective
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 
 #: From this many operands on, the optimizer dominates the run time.
 _OPERAND_THRESHOLD = 50
 
 
-def combine(node: BoundConnective, parts: Sequence[TypedSql]) -> str:
+def combine(node: Connective, parts: Sequence[TypedSql]) -> str:
     """Join `parts`, which are the conditions for the arguments of `node`."""
     if len(parts) < _OPERAND_THRESHOLD:
         operands = [part.sql for part in parts]
@@ -40,10 +40,9 @@ def _is_local(part: TypedSql) -> bool:
     return len(part.facts.tables) < 2 and not part.facts.has_subquery
 
 
-def _may_have_factors(e: BoundExpr) -> bool:
+def _may_have_factors(e: Expr) -> bool:
     """Return True for a condition that may be written with AND."""
-    compares_rows = (isinstance(e, BoundComparison) and len(e.args) > 2) or (isinstance(e, BoundIn) and e.width > 1)
-    return compares_rows or e.operation in ("and", "or", "not", "between", "like")
+    return isinstance(e, Connective | Let) or e.operation in ("not", "like")
 
 
 def _hide_from_optimizer(condition: str) -> str:

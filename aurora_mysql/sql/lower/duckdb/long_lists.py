@@ -16,11 +16,11 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_double, as_number, with_sql
 from aurora_mysql.sql.lower.duckdb.facts import SqlFacts
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
-from aurora_mysql.sql.lower.duckdb.operators import comparison_operands
+from aurora_mysql.sql.lower.duckdb.operators import string_operands
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, common_collation
 
 #: The column name of a list value in the subquery that unnests the list.
 _VALUE = "listed_"
@@ -113,7 +113,10 @@ def _warn_and_return(messages: Sequence[str], value: str, ctx: SessionContext, _
 def _convert_group(builder: Builder, e: TypedSql, group: str) -> tuple[str, str]:
     """Return the SQL of `e` and of one value of a `MixedIn` group in a common type."""
     if group == "text":
-        return comparison_operands(builder, e, TypedSql(f"decode(from_hex({_VALUE}))", types.STRING))
+        text = TypedSql(f"decode(from_hex({_VALUE}))", types.STRING)
+        return string_operands(
+            builder, e, text, "=", common_collation(e, text, "=", builder.settings.collation_connection)
+        )
     if group == "bytes":
         return as_blob(e), f"from_hex({_VALUE})"
     if group == "moment":

@@ -9,11 +9,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery, ListCase, ListIn, MixedIn
-from aurora_mysql.sql.bound_tree.queries import BoundQuery
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
+from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, MixedIn
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import Relation
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.common_subexpressions import Subexpressions, needs_placeholder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, with_sql
@@ -25,13 +26,15 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 #: Takes the lowering and a node. A plain string has the type and the facts of the node.
 Rule = Callable[["Lowering", Any], str | TypedSql]
 _Rule = TypeVar("_Rule", bound=Rule)
-_RULES: dict[type[BoundExpr] | str, tuple[Rule, bool]] = {}
+_RULES: dict[type[Expr] | str, tuple[Rule, bool]] = {}
 #: The nodes whose own SQL has a subquery.
-SUBQUERY_NODES = (BoundSubquery, ListIn, ListCase, MixedIn, BoundMatch)
+SUBQUERY_NODES = (Subquery, ListIn, ListCase, MixedIn, BoundMatch)
+#: The written AND and OR, whose conditions DuckDB's optimizer must see.
+CONNECTIVES = ("and", "or")
 
 
-def lowers(*kinds: type[BoundExpr] | str, shares_operands: bool = True) -> Callable[[_Rule], _Rule]:
-    """Register the rule for subclasses of `BoundExpr`, or for the operations of plain nodes.
+def lowers(*kinds: type[Expr] | str, shares_operands: bool = True) -> Callable[[_Rule], _Rule]:
+    """Register the rule for subclasses of `Expr`, or for the operations of the other nodes.
 
     A rule that `shares_operands` gets a placeholder for each long operand (see `common_subexpressions`). This requires
     that all its operands come from the current row, unlike those of an aggregate.
@@ -60,12 +63,12 @@ class Lowering:
     """Lowers the expressions of one statement. `lower_query` lowers the queries within them."""
 
     def __init__(
-        self, builder: Builder, planner: AccessPlanner, lower_query: Callable[[Lowering, BoundQuery], QuerySql]
+        self, builder: Builder, planner: AccessPlanner, lower_query: Callable[[Lowering, Query], QuerySql]
     ) -> None:
         self.builder, self.settings, self._lower_query = builder, builder.settings, lower_query
         self._shared = Subexpressions()
         #: The SQL of the nodes that have been lowered, or that stand for a value from elsewhere.
-        self.known: dict[BoundExpr, TypedSql] = {}
+        self.known: dict[Expr, TypedSql] = {}
         self.names = QueryNames(planner)
         self._frame = _Frame()
         self._table_numbers: dict[Relation | str | None, int] = {}
@@ -80,12 +83,16 @@ class Lowering:
         if (number := self._table_numbers.setdefault(table, len(self._table_numbers))) not in self.facts.tables:
             self.facts.tables |= {number}
 
-    def lower(self, node: BoundExpr) -> TypedSql:
+    def lower(self, node: Expr) -> TypedSql:
         """Return the SQL of an expression. Raises 1436 if it is nested too deeply for DuckDB."""
+        if not node.operation:
+            # An implicit node is a part of the SQL of the written node above it.
+            result = _RULES[type(node)][0](self, node)
+            return TypedSql(result, node.type) if isinstance(result, str) else result
         outer = self._frame
         if (e := self.known.get(node)) is None:
             rule, shares_operands = _RULES.get(type(node)) or _RULES[node.operation]
-            frame = self._frame = _Frame(shares_operands)
+            frame = self._frame = _Frame(shares_operands and node.operation not in CONNECTIVES)
             frame.shows_subquery = frame.facts.has_subquery = isinstance(node, SUBQUERY_NODES)
             result = rule(self, node)
             e = self.known[node] = self._finish(node, with_sql(node, result) if isinstance(result, str) else result)
@@ -96,30 +103,26 @@ class Lowering:
             e = self._shared.abbreviate(e)
         return e
 
-    def _finish(self, node: BoundExpr, e: TypedSql) -> TypedSql:
+    def _finish(self, node: Expr, e: TypedSql) -> TypedSql:
         """Give the result of a rule its facts, its memory check and the SQL of its long operands."""
         frame = self._frame
         frame.facts.add(e.facts)
         e.has_literals, e.facts, e.explicit = node.has_literals, frame.facts, e.explicit or node.explicit
         # A guard within a subquery must not read the outer row.
-        e.sql = label_warnings(e.sql, frozenset() if isinstance(node, BoundSubquery) else e.facts.tables)
+        e.sql = label_warnings(e.sql, frozenset() if isinstance(node, Subquery) else e.facts.tables)
         is_computed = node.args and not (e.is_literal or e.origin or node.operation == "case")
         if frame.shares_operands and is_computed and e.type.textual:
             frame.string_depth += 1
             e = e if frame.string_depth % UNCHECKED_LEVELS else guard_memory(e)
         return self._shared.expand(e, allows_lambda=not frame.shows_subquery)
 
-    def lower_args(self, node: BoundExpr) -> list[TypedSql]:
+    def lower_args(self, node: Expr) -> list[TypedSql]:
         return list(map(self.lower, node.args))
 
-    def lower_condition(self, node: BoundExpr) -> str:
-        """Return the SQL of the condition of WHERE, ON or HAVING."""
-        was_in_condition, self.builder.is_in_condition = self.builder.is_in_condition, True
-        e = self.lower(node)
-        self.builder.is_in_condition = was_in_condition
-        return as_boolean(e)
+    def lower_condition(self, node: Expr) -> str:
+        return as_boolean(self.lower(node))
 
-    def lower_query(self, query: BoundQuery) -> QuerySql:
+    def lower_query(self, query: Query) -> QuerySql:
         outer, self._frame.shares_operands = self._frame.shares_operands, False
         lowered = self._lower_query(self, query)
         self._frame.shares_operands = outer

@@ -9,9 +9,8 @@ from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.rows.case_stats import SingleCase
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.queries import CteKey
-from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.bound_tree.groups import Block
+from aurora_mysql.sql.bound_tree.relations import CteKey, RelationColumn, Source
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
 from aurora_mysql.sql.plan.joins import AccessPlanner
@@ -70,16 +69,18 @@ class QueryNames:
 
     #: Gives the order in which each block reads its rows. The row program must come from the same plans.
     planner: AccessPlanner
-    relations: dict[Relation, RelationSql] = field(default_factory=dict)
+    relations: dict[Source, RelationSql] = field(default_factory=dict)
     columns: dict[RelationColumn, ColumnSql] = field(default_factory=dict)
     #: The SQL of a CTE is what FROM reads.
     ctes: dict[CteKey, QuerySql] = field(default_factory=dict)
+    #: The columns of the subquery whose `QueryComparison.test` is being lowered.
+    compared_row: Sequence[TypedSql] = ()
     #: The SELECTs that are being lowered, outermost first.
-    open_blocks: list[tree.Block] = field(default_factory=list)
+    open_blocks: list[Block] = field(default_factory=list)
     #: A window in VALUES or in the ORDER BY of a set operation has no SELECT, and so no order of ties.
-    blocks: dict[tree.Block, BlockSql] = field(default_factory=lambda: defaultdict(lambda: BlockSql(list, list)))
+    blocks: dict[Block, BlockSql] = field(default_factory=lambda: defaultdict(lambda: BlockSql(list, list)))
 
-    def is_innermost(self, block: tree.Block) -> bool:
+    def is_innermost(self, block: Block) -> bool:
         """Return True unless a subquery of `block` is being lowered."""
         return block not in self.open_blocks[:-1]
 

@@ -13,11 +13,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.sql.bound_tree.analysis import has_subquery, list_conjuncts
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
-from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundSelect, BoundTable, StoredTable, list_tables
-from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.bound_tree.predicates import BinaryTest
+from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.bound_tree.relations import RelationColumn, Source
+from aurora_mysql.sql.bound_tree.sources import Join, TableSource, list_sources
+from aurora_mysql.sql.bound_tree.subqueries import Scalar, Subquery
 from aurora_mysql.sql.lower.duckdb.aggregates import write_aggregate
 from aurora_mysql.sql.lower.duckdb.columns import convert_item, read_column
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key
@@ -41,24 +43,24 @@ _Counterparts = dict[RelationColumn, RelationColumn]
 
 def try_window_rewrite(lowering: Lowering, select: BoundSelect, from_sql: str) -> str | None:
     """Return a FROM clause that also applies WHERE, if that has exactly one such comparison and no other subquery."""
-    if not isinstance(select.sources, BoundJoin) or (joins := _list_join_conditions(select.sources)) is None:
+    if not isinstance(select.sources, Join) or (joins := _list_join_conditions(select.sources)) is None:
         return None
     conditions = list_conjuncts(select.where)
     comparison = next(filter(has_subquery, conditions), None)
-    if comparison is None or comparison.operation not in _COMPARISONS or len(comparison.args) != 2:
+    if not isinstance(comparison, BinaryTest) or comparison.operation not in _COMPARISONS:
         return None
-    rest, sides = [e for e in conditions if e is not comparison], list(filter(has_subquery, comparison.args))
-    if len(sides) != 1 or not isinstance(subquery := sides[0], BoundSubquery) or subquery.operation != "subquery":
+    rest, sides = [e for e in conditions if e is not comparison], list(filter(has_subquery, comparison.operands))
+    if len(sides) != 1 or not isinstance(subquery := sides[0], Scalar):
         return None
-    if not isinstance(query := subquery.query, BoundSelect) or query.group is None or query.group.keys:
+    if not isinstance(query := subquery.query, BoundSelect) or query.groups is None or query.groups.keys:
         return None
     if query.having or query.limit or query.ctes or (inner_joins := _list_join_conditions(query.sources)) is None:
         return None
-    tables = list_tables(select.sources)
-    counterparts = _match_columns(list_tables(query.sources), tables)
+    tables = list_sources(select.sources)
+    counterparts = _match_columns(list_sources(query.sources), tables)
     shared = set(counterparts.values())
     keys = [column for table in tables for column in _list_key(table) if column not in shared]
-    if not (shared and keys and _can_use_windows(query.items[0], shared)):
+    if not (shared and keys and _can_use_windows(query.written_items[0], shared)):
         return None
     if not _reads_same_rows([*rest, *joins], [*list_conjuncts(query.where), *inner_joins], counterparts):
         return None
@@ -68,23 +70,23 @@ def try_window_rewrite(lowering: Lowering, select: BoundSelect, from_sql: str) -
     return stage_rows(lowering, tables, rows, lowering.builder.alias("w"))
 
 
-def _list_join_conditions(sources: BoundJoin | BoundTable | None) -> list[BoundExpr] | None:
+def _list_join_conditions(sources: Join | Source | None) -> list[Expr] | None:
     """Return the ON conditions of inner joins of whole tables that have keys, or None for any other FROM clause."""
-    if isinstance(sources, StoredTable):
+    if isinstance(sources, TableSource):
         return [] if sources.partitions is None and sources.table.key_index is not None else None
-    if not isinstance(sources, BoundJoin) or sources.side or sources.using:
+    if not isinstance(sources, Join) or sources.is_outer:
         return None
     left, right = _list_join_conditions(sources.left), _list_join_conditions(sources.right)
-    return None if left is None or right is None else [*left, *right, *filter(None, [sources.on])]
+    return None if left is None or right is None else [*left, *right, *sources.conditions]
 
 
-def _list_key(table: BoundTable) -> list[RelationColumn]:
-    assert isinstance(table, StoredTable)
+def _list_key(table: Source) -> list[RelationColumn]:
+    assert isinstance(table, TableSource)
     by_name = {column.name.lower(): column for column in table.columns}
     return [by_name[name] for name in map(str.lower, table.table.key_columns) if name in by_name]
 
 
-def _match_columns(inner: Sequence[BoundTable], outer: Sequence[BoundTable]) -> _Counterparts:
+def _match_columns(inner: Sequence[Source], outer: Sequence[Source]) -> _Counterparts:
     """Return the counterparts if each table of the subquery occurs exactly once in both queries, or else none."""
     counterparts: _Counterparts = {}
     for table in inner:
@@ -95,12 +97,12 @@ def _match_columns(inner: Sequence[BoundTable], outer: Sequence[BoundTable]) -> 
     return counterparts
 
 
-def _can_use_windows(e: BoundExpr, shared: set[RelationColumn], *, is_aggregated: bool = False) -> bool:
+def _can_use_windows(e: Expr, shared: set[RelationColumn], *, is_aggregated: bool = False) -> bool:
     """Return True if the select item `e` reads only numbers and dates, and those only in simple aggregates.
 
     In a window, the `shared` columns of the outer query would no longer be those of its current row.
     """
-    if isinstance(e, BoundSubquery | BoundWindow):
+    if isinstance(e, Subquery | BoundWindow):
         return False
     if e.origin is not None:
         return is_aggregated and e.origin not in shared and (e.type.numeric or e.type.temporal)
@@ -108,38 +110,38 @@ def _can_use_windows(e: BoundExpr, shared: set[RelationColumn], *, is_aggregated
         if e.is_distinct or e.operation not in _AGGREGATES:
             return False
         is_aggregated = True
-    return all(_can_use_windows(arg, shared, is_aggregated=is_aggregated) for arg in e.args)
+    return all(_can_use_windows(arg, shared, is_aggregated=is_aggregated) for arg in e.operands)
 
 
-def _reads_same_rows(outer: Sequence[BoundExpr], inner: Sequence[BoundExpr], counterparts: _Counterparts) -> bool:
+def _reads_same_rows(outer: Sequence[Expr], inner: Sequence[Expr], counterparts: _Counterparts) -> bool:
     """Return True if both queries have the same conditions on the shared tables, and the outer one is selective."""
     shared, equalities, is_selective = set(counterparts.values()), set(), False
-    for condition in outer:
-        if any(isinstance(e, BoundSubquery) or e.operation not in _PLAIN for e in condition.walk()):
+    for condition in map(get_written, outer):
+        if any(isinstance(e, Subquery) or e.operation not in _PLAIN for e in condition.walk()):
             return False
         columns = {e.origin for e in condition.walk() if e.origin is not None}
         if columns & shared:
             equalities.add(_find_equated(condition, {}))
         elif columns and condition.operation in _SELECTIVE:
             is_selective = True
-    if any(e.origin in shared for condition in inner for e in condition.args):
+    if any(e.origin in shared for condition in inner for e in condition.operands):
         return False
     # Comparisons with literals never match: another execution may have different literals in the two places.
     return is_selective and None not in equalities and equalities == {_find_equated(e, counterparts) for e in inner}
 
 
-def _find_equated(e: BoundExpr, counterparts: _Counterparts) -> frozenset[RelationColumn] | None:
+def _find_equated(e: Expr, counterparts: _Counterparts) -> frozenset[RelationColumn] | None:
     """Return the two columns that `e` equates, or None for any other condition."""
-    if e.operation != "eq" or isinstance(e, BoundSubquery) or [arg.operation for arg in e.args] != ["column"] * 2:
+    if e.operation != "eq" or [arg.operation for arg in e.operands] != ["column"] * 2:
         return None
-    return frozenset(counterparts.get(arg.origin, arg.origin) for arg in e.args)
+    return frozenset(counterparts.get(arg.origin, arg.origin) for arg in e.operands)
 
 
 def _lower_with_windows(
     lowering: Lowering, query: BoundSelect, counterparts: _Counterparts, keys: Sequence[RelationColumn]
 ) -> TypedSql:
     """Return the select item of `query` over the outer rows, with its aggregates partitioned by `keys`."""
-    names, (item,) = lowering.names.columns, query.items
+    names, (item,) = lowering.names.columns, query.written_items
     names.update({inner: names[outer] for inner, outer in counterparts.items()})
     over = f" OVER (PARTITION BY {', '.join(group_key(read_column(lowering, key)) for key in keys)})"
     for e in item.walk():

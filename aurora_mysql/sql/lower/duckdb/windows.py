@@ -5,7 +5,7 @@ from __future__ import annotations
 from decimal import Decimal
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge
 from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS
 from aurora_mysql.sql.lower.duckdb import zero_dates
@@ -74,9 +74,9 @@ def _write_arguments(node: BoundWindow, items: list[TypedSql]) -> str:
     return items[0].sql if node.operation in _BY_FRAME_POSITION else ""
 
 
-def _lower_key(lowering: Lowering, node: BoundExpr, block: BlockSql) -> TypedSql:
+def _lower_key(lowering: Lowering, node: Expr, block: BlockSql) -> TypedSql:
     """Lower an item of PARTITION BY or ORDER BY. DuckDB refuses a window there even inside a subquery."""
-    e = lowering.lower(node)
+    e = lowering.lower(get_written(node))
     if not e.facts.has_subquery or ") OVER (" not in e.sql:
         return e
     if block.group is not None:

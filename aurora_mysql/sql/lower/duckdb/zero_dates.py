@@ -7,6 +7,7 @@ resolves the conditions from statistics before it reads a row.
 from __future__ import annotations
 
 from aurora_mysql.catalog.values.zero_date import IRREGULAR_BASE_DAY, YEAR_ZERO
+from aurora_mysql.sql.type_rules.types import TypeKind
 
 _DAY_US = 86_400_000_000
 #: The range of real dates, by kind. Zero dates are encoded outside it.
@@ -16,31 +17,31 @@ _RANGES = {
 }
 
 
-def is_real_date(x: str, kind: str) -> str:
+def is_real_date(x: str, kind: TypeKind) -> str:
     low, high = _RANGES[kind]
     return f"({x} BETWEEN {low} AND {high})"
 
 
-def null_if_zero(x: str, kind: str) -> str:
+def null_if_zero(x: str, kind: TypeKind) -> str:
     """Return `x` with zero dates replaced by NULL, for calendar functions."""
     return f"CASE WHEN {is_real_date(x, kind)} THEN {x} END"
 
 
-def _packed_date(x: str, kind: str) -> str:
+def _packed_date(x: str, kind: TypeKind) -> str:
     """Return (year * 13 + month) * 32 + day for a zero date."""
     low, _ = _RANGES[kind]
     days = f"CAST({x if kind == 'date' else f'CAST({x} AS DATE)'} - DATE '1970-01-01' AS BIGINT)"
     return f"({days} - CASE WHEN {x} < {low} THEN {YEAR_ZERO} ELSE {IRREGULAR_BASE_DAY} END)"
 
 
-def part(x: str, kind: str, name: str) -> str:
+def part(x: str, kind: TypeKind, name: str) -> str:
     """Return the part `name` (year, month or day) as an integer, which may be 0."""
     packed = _packed_date(x, kind)
     zero = {"year": f"{packed} // 416", "month": f"({packed} // 32) % 13", "day": f"{packed} % 32"}[name]
     return f"CASE WHEN {is_real_date(x, kind)} THEN {name}({x}) ELSE {zero} END"
 
 
-def number(x: str, kind: str) -> str:
+def number(x: str, kind: TypeKind) -> str:
     """Convert to the number YYYYMMDD."""
     year, month, day = (part(x, kind, name) for name in ("year", "month", "day"))
     return (
@@ -49,7 +50,7 @@ def number(x: str, kind: str) -> str:
     )
 
 
-def text(x: str, kind: str) -> str:
+def text(x: str, kind: TypeKind) -> str:
     """Convert to the string YYYY-MM-DD."""
     year, month, day = (part(x, kind, name) for name in ("year", "month", "day"))
     return (
@@ -58,7 +59,7 @@ def text(x: str, kind: str) -> str:
     )
 
 
-def sort_key(x: str, kind: str) -> str:
+def sort_key(x: str, kind: TypeKind) -> str:
     """Return a BIGINT that sorts as MySQL sorts the dates, comparable across both kinds."""
     time_us = "0" if kind == "date" else f"(epoch_us({x}) - epoch_us(date_trunc('day', {x})))"
     packed = f"((year({x}) * 13 + month({x})) * 32 + day({x}))"

@@ -22,7 +22,7 @@ from aurora_mysql.core.programs.instructions import Code, Instruction
 from aurora_mysql.core.programs.operands import BufferId, CallId, CollationId, CursorId, Label, Register
 from aurora_mysql.core.programs.searches import Search
 from aurora_mysql.engine.ordering import load_collation
-from aurora_mysql.sql.bound_tree.tree import PythonFunction
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, Requested, RowProgram, TableUse
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value

@@ -15,7 +15,7 @@ from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram
 from aurora_mysql.sql.result import Value

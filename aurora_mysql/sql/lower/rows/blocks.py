@@ -8,12 +8,15 @@ from functools import partial
 from aurora_mysql.core.programs import instructions, opcodes
 from aurora_mysql.core.programs import operands as native
 from aurora_mysql.core.programs.operands import BufferId, ComparisonOperator, Label, Register
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import Groups, Select, SuppliedSource
-from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm, WindowCall
+from aurora_mysql.sql.bound_tree.calls import Cast
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr
+from aurora_mysql.sql.bound_tree.groups import Groups, OrderTerm
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.sources import SuppliedSource
 from aurora_mysql.sql.lower.rows.choices import ChoiceCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
+from aurora_mysql.sql.lower.rows.nodes import Accumulator, FrameBound, WindowCall
 from aurora_mysql.sql.plan.candidates import list_candidates
 from aurora_mysql.sql.plan.covering import find_covering, only_counts
 from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE, expand_order, resolve
@@ -200,14 +203,15 @@ class BlockCompiler:
     def _remember(self, exprs: Sequence[Expr]) -> None:
         """Evaluate the expressions that could give another value next time, and keep their values with the row."""
         compiler = self._compiler
+        dependencies = compiler.planner.dependencies
         for expr in exprs:
-            while isinstance(expr, tree.Relabel | tree.Cast) and expr not in compiler.planner.dependencies.replaced:
-                if isinstance(expr, tree.Cast) and expr in compiler.fallbacks:
-                    break  # The fallback would evaluate the operands of the inner node again.
-                expr = expr.operands[0]
-            if expr not in compiler.known and VOLATILE in compiler.planner.dependencies.find_all(
-                [expr], compiler.merged
-            ):
+            if VOLATILE not in dependencies.find_all([expr], compiler.merged):
+                continue
+            expr = compiler.find_origin(expr)
+            # A fallback would evaluate the operands of the inner node again.
+            while isinstance(expr, Cast) and expr not in dependencies.replaced and expr not in compiler.fallbacks:
+                expr = compiler.find_origin(expr.args[0])
+            if expr not in compiler.known:
                 compiler.known[expr] = compiler.compile(expr)
                 self._live.append(compiler.known[expr])
 
@@ -267,8 +271,8 @@ class BlockCompiler:
 
     # -- groups -------------------------------------------------------------------------------------------------------
 
-    def _describe_aggregate(self, aggregate: Aggregate, locate: Callable[[Expr], int]) -> native.Aggregate:
-        compiler, (value,) = self._compiler, aggregate.operands
+    def _describe_aggregate(self, aggregate: Accumulator, locate: Callable[[Expr], int]) -> native.Aggregate:
+        compiler, (value,) = self._compiler, aggregate.args
         # AVG has a sum and a count of one value, which must give its warnings once.
         compiler.known[value] = compiler.compile(value)
         return {
@@ -279,7 +283,8 @@ class BlockCompiler:
         }
 
     def _group(self, earlier: Stage, groups: Groups, body: Body) -> None:
-        compiler, code, aggregates = self._compiler, self._code, groups.aggregates
+        compiler, code = self._compiler, self._code
+        aggregates = compiler.list_computed(groups.aggregates, Accumulator)
         if (extremes := compiler.planner.plan_extremes(self._select)) is not None:
             compiler.known.update(zip(aggregates, compiler.compile_all(extremes), strict=True))
             self._live += [compiler.known[aggregate] for aggregate in aggregates]
@@ -319,12 +324,12 @@ class BlockCompiler:
             buffer, list(self._live), body if counter is None else partial(self._add_counted, aggregates, counter, body)
         )
 
-    def _add_counted(self, counts: Sequence[Aggregate], counter: Register, body: Body) -> None:
+    def _add_counted(self, counts: Sequence[Accumulator], counter: Register, body: Body) -> None:
         """Add the rows that the cursor has only counted to each COUNT."""
         compiler, code = self._compiler, self._code
         for count in dict.fromkeys(counts):
             with code.skippable() as end:
-                if not isinstance(value := resolve(count.operands[0], compiler.merged), tree.ColumnRef):
+                if not isinstance(value := resolve(count.args[0], compiler.merged), ColumnRef):
                     code.emit(instructions.jump_if("Null", compiler.compile(value), end))
                 code.emit(instructions.copy(compiler.known[count], self._add_counts(compiler.known[count], counter)))
         body()
@@ -332,7 +337,8 @@ class BlockCompiler:
     # -- windows ------------------------------------------------------------------------------------------------------
 
     def _add_windows(self, earlier: Stage, body: Body) -> None:
-        compiler, code, windows = self._compiler, self._code, self._select.windows
+        compiler, code = self._compiler, self._code
+        windows = compiler.list_computed(self._select.windows, WindowCall)
         buffer, number = code.make_buffer(), code.make_variable(0)
         row: list[Register] = []
         described: list[native.Window] = []
@@ -374,7 +380,7 @@ class BlockCompiler:
         }
 
     def _describe_window_function(self, window: WindowCall, locate: Callable[[Expr], int]) -> native.WindowFunction:
-        columns = list(map(locate, window.operands))
+        columns = list(map(locate, window.args))
         match window.function:
             case "aggregate":
                 assert window.aggregate is not None

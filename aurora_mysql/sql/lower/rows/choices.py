@@ -8,8 +8,10 @@ from functools import partial
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
 from aurora_mysql.core.programs.operands import BufferId, Label, Register
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import Exists, InQuery, Source, TableSource
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import TableSource
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
 from aurora_mysql.sql.plan.candidates import EarlyStop, add_alternatives

@@ -7,33 +7,55 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from aurora_mysql.catalog.collations.keys import is_binary_collation, pads_space
 from aurora_mysql.core.programs import instructions, opcodes
 from aurora_mysql.core.programs.operands import BufferId, Label, Register, Test
 from aurora_mysql.core.programs.searches import Index
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.operators import DuckDBCall
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run, Source
+from aurora_mysql.sql.bound_tree.calls import Call, Cast, PythonCall, Random, RoundedVariable
+from aurora_mysql.sql.bound_tree.conversions import CollationKey
+from aurora_mysql.sql.bound_tree.expressions import (
+    ColumnRef,
+    Constant,
+    Expr,
+    Let,
+    Parameter,
+    RepeatedParameter,
+    share,
+)
+from aurora_mysql.sql.bound_tree.groups import Block, GroupKey, RollupFlags
+from aurora_mysql.sql.bound_tree.index_searches import TextSearch
+from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
+from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, LongInList, Or, RepeatedOr
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import TableSource
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, Scalar, Subquery
 from aurora_mysql.sql.context.statement_values import Now
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.lower.rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.expansion import RowContext
+from aurora_mysql.sql.lower.rows.nodes import Accumulator, CurrentTime, Relevance, RepeatedCase, WindowCall
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, TableUse
 from aurora_mysql.sql.lower.rows.repetitions import RepetitionCompiler, RepetitionState
-from aurora_mysql.sql.lower.rows.single_node import lower_single_node
+from aurora_mysql.sql.lower.rows.rules import expand
+from aurora_mysql.sql.lower.rows.single_node import DuckDBCall, lower_single_node, make_duckdb_call
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.repeated_keys import KeyPart, match_parts, varies
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.udf.fulltext import parse_search
 
 #: Emits the instructions that take one row of a query. It receives a function that compiles the row's values.
 Consumer = Callable[[Callable[[], list[Register]]], None]
 #: Emits a query for a consumer, which takes at most the given number of rows.
 QueryEmitter = Callable[["ExpressionCompiler", Query, Consumer, int | None], None]
+_Computed = TypeVar("_Computed", Accumulator, WindowCall)
 #: A longer list of constants is searched through a hash table.
 _MAX_COMPARED_ITEMS = 8
 _ORDERED = ("<", "<=", ">", ">=")
@@ -41,6 +63,11 @@ _ORDERED = ("<", "<=", ">", ">=")
 
 def _refuse_rows(_: Run) -> None:
     raise mysql_error(ER.SUBQUERY_NO_1_ROW)
+
+
+def _refuse_search(search: str, _: Run, text: str) -> None:
+    """Raise the error of an invalid search string."""
+    parse_search(search, text)
 
 
 def _read_fixed_time(digits: int, run: Run) -> dt.datetime:
@@ -59,27 +86,32 @@ class ExpressionCompiler:
         columns: the register of each column of the current rows.
         known: the registers of the values that earlier instructions have computed.
         merged: the queries of the derived tables whose own tables are being read.
-        fallbacks: other forms of some nodes, for a program that can't start again in DuckDB.
+        fallbacks: for some nodes, the written node that DuckDB computes if they fail. Only a program that can't start
+            again in DuckDB has any.
         parameters: the register of each literal that is not in the register with its index.
         locks: set if the program reads the newest rows, with these locks.
         keeps_order: False if the program only takes locks, so that the order of its rows doesn't matter.
         has_packed_lists: the register of a list parameter has its encoded values, so Python need not supply them.
     """
 
-    def __init__(self, assembler: Assembler, planner: AccessPlanner, emit_subquery: QueryEmitter) -> None:
+    def __init__(
+        self, assembler: Assembler, planner: AccessPlanner, context: RowContext, emit_subquery: QueryEmitter
+    ) -> None:
+        self._context = context
+        self._expansions: dict[Expr, Expr] = {}
         self.code, self.planner, self._emit_subquery = assembler, planner, emit_subquery
-        self.columns: dict[tuple[Source | tree.Block, int], Register] = {}
+        self.columns: dict[tuple[Source | Block, int], Register] = {}
         self.known: dict[Expr, Register] = {}
         self.merged: dict[Source, Select] = {}
-        self.fallbacks: Mapping[Expr, DuckDBCall] = {}
+        self.fallbacks: dict[Expr, Expr] = {}
         self.parameters: dict[int, Register] = {}
         #: Another execution may compute other values.
         self.is_volatile = False
-        self.locks: Mapping[tree.TableSource, Lock] | None = None
+        self.locks: Mapping[TableSource, Lock] | None = None
         self.keeps_order, self.has_packed_lists = True, False
         self._hoisted: dict[Expr, Register] = {}
         #: The flag and the register or buffer of each node whose effects must happen once.
-        self._shared: dict[Expr, list[Register]] = {}
+        self._shared: dict[Expr | Query, list[Register]] = {}
         self._shared_rows: dict[Query, tuple[Register, BufferId]] = {}
         self._repetition_state = RepetitionState()
         #: The instructions that are being emitted may run more than once.
@@ -95,46 +127,90 @@ class ExpressionCompiler:
 
     def compile(self, expr: Expr) -> Register:
         """Emit the instructions of an expression, and return the register that then has its value."""
-        if (register := self.known.get(expr)) is not None:
-            return register
-        if (column := self.planner.dependencies.replaced.get(expr)) is not None:
-            return self._compile_column(column)
+        dependencies = self.planner.dependencies
+        while True:
+            if (register := self.known.get(expr)) is not None:
+                return register
+            if (column := dependencies.replaced.get(expr)) is not None:
+                return self._compile_column(column)
+            if expr.keeps_value:
+                expr = expr.args[0]
+            elif (handler := _HANDLERS.get(type(expr))) is None:
+                expr = self._expand(expr)
+            else:
+                break
         if self.fallbacks:
-            return self._compile_with_fallback(expr)
-        if type(expr) in _LEAVES or not self.is_repeated:
-            return self._compile_node(expr)
-        if self.planner.dependencies.find(expr) or _is_from_literals(expr):
-            return self._compile_node(expr)
-        if self._repetition_state.literals and varies(expr):
-            return self._compile_node(expr)
+            return self._compile_with_fallback(expr, handler)
+        if type(expr) in _LEAVES:
+            return handler(self, expr)
+        if isinstance(expr, (Cast, CollationKey)) and self._is_from_literals(expr):
+            # As in MySQL, an invalid literal is reported even if no row is compared with it.
+            if expr not in self._hoisted:
+                with self.code.in_prologue():
+                    self._hoisted[expr] = handler(self, expr)
+            return self._hoisted[expr]
+        if isinstance(expr, Subquery) and not dependencies.find(expr) and expr.query in dependencies.run_once:
+            handler = ExpressionCompiler._compile_shared_subquery
+        if not self.is_repeated or dependencies.find(expr) or (self._repetition_state.literals and varies(expr)):
+            return handler(self, expr)
         self.is_repeated = False
         with self.code.once():
-            register = self._compile_node(expr)
+            register = handler(self, expr)
         self.is_repeated = True
         return register
 
-    def _compile_with_fallback(self, expr: Expr) -> Register:
+    def _expand(self, expr: Expr) -> Expr:
+        """Apply the rule of a node. A node that occurs twice has one expansion, which can therefore become known."""
+        if (expansion := self._expansions.get(expr)) is None:
+            expansion = self._expansions[expr] = expand(self._context, expr)
+            if expr in self.fallbacks and (failing := _find_failing_node(expansion)) is not None:
+                self.fallbacks[failing] = self.fallbacks[expr]
+        return expansion
+
+    def find_origin(self, expr: Expr) -> Expr:
+        """Return the node with instructions, or the input, that supplies the value of `expr`."""
+        while expr not in self.planner.dependencies.replaced:
+            if expr.keeps_value or isinstance(expr, RoundedVariable):
+                expr = expr.args[0]
+            elif type(expr) in _HANDLERS:
+                break
+            else:
+                expr = self._expand(expr)
+        return expr
+
+    def list_computed(self, values: Iterable[Expr], kind: type[_Computed]) -> list[_Computed]:
+        """Return the accumulators or window calls from which the `values` of a block are derived."""
+        found: list[_Computed] = []
+        for origin in map(self.find_origin, values):
+            found += [origin] if isinstance(origin, kind) else self.list_computed(origin.args, kind)
+        return found
+
+    def _is_from_literals(self, expr: Expr) -> bool:
+        """Return True for a literal, or a conversion of one."""
+        while isinstance(expr, (Cast, CollationKey)):
+            expr = self.find_origin(expr.args[0])
+        return isinstance(expr, (Constant, Parameter))
+
+    def _compile_with_fallback(self, expr: Expr, handler: _Handler) -> Register:
         """Compile a node so that each operand is evaluated once, also if the node's fallback is needed."""
-        fallback, handler, code = self.fallbacks.get(expr), _HANDLERS.get(type(expr)), self.code
-        if handler is None:
-            raise NeedsDuckDB
-        if fallback is None or find_origin(expr) in self.known:
+        if expr not in self.fallbacks:
             return handler(self, expr)
+        code = self.code
+        fallback = make_duckdb_call(self.fallbacks[expr])
         result, failure = code.allocate(), code.make_label()
         with self.forgetting(), code.skippable() as end:
-            for operand in map(find_origin, fallback.operands):
-                self.known[operand] = self.compile(operand)
+            self._make_known(fallback.args)
             code.emit(instructions.on_failure(failure))
             code.emit(instructions.copy(result, handler(self, expr)))
             code.emit(instructions.on_failure(None))
             code.emit(instructions.jump(end))
             code.place(failure)
-            code.emit(
-                instructions.copy(
-                    result, self.request(lower_single_node(fallback), self.compile_all(fallback.operands))
-                )
-            )
+            code.emit(instructions.copy(result, self._request_from_duckdb(fallback)))
         return result
+
+    def _make_known(self, values: Iterable[Expr]) -> None:
+        for value in map(self.find_origin, values):
+            self.known[value] = self.compile(value)
 
     @contextmanager
     def forgetting(self) -> Iterator[None]:
@@ -149,27 +225,19 @@ class ExpressionCompiler:
     def jump_unless(self, conditions: Iterable[Expr], label: Label) -> None:
         """Jump at the first condition that is false or NULL."""
         for condition in conditions:
-            if isinstance(condition, tree.And):
-                self.jump_unless(condition.operands, label)
+            if isinstance(condition, And):
+                self.jump_unless(condition.args, label)
             else:
-                test = condition.operands[1] if isinstance(condition, tree.InQuery) else condition
+                test = self._skip_unknown(condition) if isinstance(condition, InQuery) else condition
                 self.code.emit(instructions.jump_if("NotTrue", self.compile(test), label))
 
-    def _compile_node(self, expr: Expr) -> Register:
-        handler = _HANDLERS.get(type(expr))
-        if handler is None:
-            raise NeedsDuckDB
-        if expr in self.planner.dependencies.run_once:
-            return self._compile_once(expr, partial(handler, self, expr))
-        if type(expr) in _LEAVES or not _is_from_literals(expr):
-            return handler(self, expr)
-        # As in MySQL, an invalid literal is reported even if no row is compared with it.
-        if expr not in self._hoisted:
-            with self.code.in_prologue():
-                self._hoisted[expr] = handler(self, expr)
-        return self._hoisted[expr]
+    def _skip_unknown(self, expr: InQuery) -> Expr:
+        """Return a cheaper test, which is false where IN is NULL."""
+        if expr in self.known or expr in self.planner.dependencies.replaced:
+            return expr
+        return share(expr.args, Exists(expr.type, query=expr.searches[0]))
 
-    def _compile_column(self, expr: tree.ColumnRef) -> Register:
+    def _compile_column(self, expr: ColumnRef) -> Register:
         if (select := self.merged.get(expr.source)) is not None:
             return self.compile(select.items[expr.position])
         register = self.columns.get((expr.source, expr.position))
@@ -177,38 +245,55 @@ class ExpressionCompiler:
             raise NeedsDuckDB
         return register
 
-    def _compile_rollup_key(self, expr: tree.RollupKey) -> Register:
-        return self.columns[expr.block, 2 * expr.number + (not expr.is_flag)]
+    def _compile_rollup_key(self, expr: GroupKey) -> Register:
+        return self.columns[expr.block, 2 * expr.number + 1]
 
-    def _compile_call(self, expr: tree.Call) -> Register:
+    def _compile_rollup_flags(self, expr: RollupFlags) -> Register:
+        code = self.code
+        result, *flags = (self.columns[expr.block, 2 * number] for number in expr.numbers)
+        for flag in flags:
+            shifted = code.compute(
+                instructions.call, opcodes.Arithmetic.SHIFT_LEFT, [result, code.add_constant(1)], None
+            )
+            result = code.compute(instructions.call, opcodes.Arithmetic.BIT_OR, [shifted, flag], None)
+        return result
+
+    def _refuse(self, _: Expr) -> Register:
+        raise NeedsDuckDB  # no enclosing block has computed the value
+
+    def _compile_call(self, expr: Call) -> Register:
         fallback = None if expr.fallback is None else self.code.add_call(expr.fallback)
-        return self.code.compute(instructions.call, expr.opcode, self.compile_all(expr.operands), fallback)
+        return self.code.compute(instructions.call, expr.opcode, self.compile_all(expr.args), fallback)
 
-    def _compile_random(self, _: tree.Random) -> Register:
+    def _compile_random(self, _: Random) -> Register:
         self.is_volatile = True
         return self.code.compute(instructions.random)
 
-    def _compile_python_call(self, expr: tree.PythonCall) -> Register:
+    def _compile_python_call(self, expr: PythonCall) -> Register:
         site = expr.function.stored
         self.is_volatile |= expr.is_volatile or expr.is_stateful or site is not None
         if site is not None:
             return self._compile_stored_call(expr, site)
         self.code.needs_python |= not expr.function.is_pure
-        return self.request(expr.function, self.compile_all(expr.operands))
+        return self.request(expr.function, self.compile_all(expr.args))
 
-    def _compile_stored_call(self, expr: tree.PythonCall, site: tree.FunctionSite) -> Register:
+    def _compile_stored_call(self, expr: PythonCall, site: FunctionSite) -> Register:
         code = self.code
         if not site.is_pure and not self.keeps_order:
             raise NeedsDuckDB  # The statement's own call could return another value than the locked one.
 
         def invoke() -> Register:
             return code.compute(
-                instructions.invoke, site.name, code.add_call(expr.function), self.compile_all(expr.operands)
+                instructions.invoke, site.name, code.add_call(expr.function), self.compile_all(expr.args)
             )
 
         return invoke() if site.is_pure or expr.is_volatile else self._compile_once(expr, invoke)
 
-    def _compile_once(self, expr: Expr, compile_value: Callable[[], Register]) -> Register:
+    def _compile_shared_subquery(self, expr: Expr) -> Register:
+        assert isinstance(expr, Subquery)
+        return self._compile_once(expr.query, partial(_HANDLERS[type(expr)], self, expr))
+
+    def _compile_once(self, expr: Expr | Query, compile_value: Callable[[], Register]) -> Register:
         """Compile a constant with effects, so that all searches and filters that have it share one evaluation."""
         if self._repetition_state.literals:
             raise NeedsDuckDB  # each unit of a sample needs its own result, so the whole statement must be planned
@@ -236,31 +321,33 @@ class ExpressionCompiler:
 
     def _compile_duckdb_call(self, expr: DuckDBCall) -> Register:
         self.code.needs_python = self.is_volatile = True
-        return self.request(lower_single_node(expr), self.compile_all(expr.operands))
+        return self._request_from_duckdb(expr)
+
+    def _request_from_duckdb(self, expr: DuckDBCall) -> Register:
+        return self.request(lower_single_node(self._context, expr), self.compile_all(expr.args))
 
     def request(self, function: PythonFunction, arguments: Sequence[Register] = ()) -> Register:
         return self.code.compute(instructions.request, self.code.add_call(function), arguments)
 
-    def _compile_text_search(self, expr: tree.TextSearch) -> Register:
+    def _compile_text_search(self, expr: TextSearch) -> Register:
         code, number = self.code, describe_indexes(expr.table).inverted[expr.index.name].number
         code.use_table(TableUse(expr.table, is_fetched=False, has_terms=True))
         index: Index = {"table": expr.table.id, "number": number, "parts": [], "is_whole_key": False}
-        return code.compute(
-            instructions.text_search, index, expr.mode, self.compile(expr.operands[0]), code.add_call(expr.refusal)
-        )
+        refusal = code.add_call(PythonFunction(partial(_refuse_search, expr.search)))
+        return code.compute(instructions.text_search, index, expr.mode, self.compile(expr.args[0]), refusal)
 
-    def _compile_relevance(self, expr: tree.Relevance) -> Register:
-        search, *columns = self.compile_all(expr.operands)
+    def _compile_relevance(self, expr: Relevance) -> Register:
+        search, *columns = self.compile_all(expr.args)
         return self.code.compute(instructions.relevance, search, columns)
 
-    def _compile_current_time(self, expr: tree.CurrentTime) -> Register:
+    def _compile_current_time(self, expr: CurrentTime) -> Register:
         digits = expr.type.scale
         return self.code.compute(
             instructions.now, digits, self.code.add_call(PythonFunction(partial(_read_fixed_time, digits)))
         )
 
-    def _compile_collation_key(self, expr: tree.CollationKey) -> Register:
-        return self._compute_key(self.compile(expr.operands[0]), expr.collation, is_sorted=expr.is_sorted)
+    def _compile_collation_key(self, expr: CollationKey) -> Register:
+        return self._compute_key(self.compile(expr.args[0]), expr.collation, is_sorted=expr.is_sorted)
 
     def _compute_key(self, text: Register, collation: str | None, *, is_sorted: bool) -> Register:
         if collation is None or (is_binary_collation(collation) and not pads_space(collation)):
@@ -270,12 +357,12 @@ class ExpressionCompiler:
 
     def compile_key(self, expr: Expr, collation: str | None, *, is_sorted: bool = False) -> Register:
         if collation is not None:
-            expr = tree.CollationKey(expr.type, (expr,), collation=collation, is_sorted=is_sorted)
+            expr = CollationKey(expr.type, (expr,), collation=collation, is_sorted=is_sorted)
         return self.compile(expr)
 
-    def _compile_comparison(self, expr: tree.Comparison) -> Register:
+    def _compile_comparison(self, expr: Comparison) -> Register:
         is_sorted = expr.operator in _ORDERED
-        left, right = (self.compile_key(side, expr.collation, is_sorted=is_sorted) for side in expr.operands)
+        left, right = (self.compile_key(side, expr.collation, is_sorted=is_sorted) for side in expr.args)
         return self.code.compute(instructions.compare, expr.operator, left, right)
 
     def load_list(self, index: int) -> BufferId:
@@ -290,14 +377,15 @@ class ExpressionCompiler:
                 code.emit(instructions.load(buffer, code.add_call(PythonFunction(partial(_list_parameter, index))), []))
         return buffer
 
-    def _compile_in_list(self, expr: tree.InList) -> Register:
+    def _compile_in_list(self, expr: InList) -> Register:
         if expr.repetition is not None:
             return self.repetitions.compile_test(expr, expr.repetition)
-        code, (first, *items) = self.code, expr.operands
+        code, (first, *items) = self.code, expr.args
         subject = self.compile_key(first, expr.collation)
-        kinds = {"int" if one.type.integral else one.type.kind for one in expr.operands}
-        is_uniform = len(kinds) == 1 and all(isinstance(one, tree.Parameter) for one in items)
-        if expr.list_index is None and not (is_uniform and len(items) > _MAX_COMPARED_ITEMS):
+        kinds = {"int" if one.type.integral else one.type.kind for one in expr.args}
+        is_hashed = len(items) > _MAX_COMPARED_ITEMS and len(kinds) == 1
+        is_hashed = is_hashed and all(isinstance(self.find_origin(one), Parameter) for one in items)
+        if expr.list_index is None and not is_hashed:
             tests = (partial(self._compare_item, subject, item, expr.collation) for item in items)
             return self._connect(tests, is_and=False)
         with code.once():
@@ -325,22 +413,26 @@ class ExpressionCompiler:
         return self.code.compute(instructions.compare, "=", subject, self.compile_key(item, collation))
 
     def _compile_connective(self, expr: Expr) -> Register:
-        conditions = (partial(self.compile, operand) for operand in expr.operands)
-        return self._connect(conditions, is_and=isinstance(expr, tree.And))
+        conditions = (partial(self.compile, operand) for operand in expr.args)
+        return self._connect(conditions, is_and=isinstance(expr, And))
 
-    def _compile_or(self, expr: tree.Or) -> Register:
+    def _compile_or(self, expr: Or) -> Register:
         """Compile OR. If many terms compare the same columns with strings, they are sorted once and then searched."""
-        is_long = self.is_repeated and len(expr.operands) > _MAX_COMPARED_ITEMS and not self.fallbacks
-        parts = match_parts(expr.operands) if is_long else None
-        if parts is None or not all(map(_compares_strings, parts)):
+        is_long = self.is_repeated and len(expr.args) > _MAX_COMPARED_ITEMS and not self.fallbacks
+        parts = match_parts(expr.args) if is_long else None
+        if parts is None or not all(map(self._compares_strings, parts)):
             return self._compile_connective(expr)
         code = self.code
         with code.once():
             keys = code.make_buffer()
-            for at in range(len(expr.operands)):
+            for at in range(len(expr.args)):
                 code.emit(instructions.append(keys, [self.compile_key(one.values[at], one.collation) for one in parts]))
         subjects = [self.compile_key(one.subject, one.collation) for one in parts]
         return code.compute(instructions.find, keys, subjects, [])
+
+    def _compares_strings(self, part: KeyPart) -> bool:
+        has_literals = all(isinstance(self.find_origin(value), Parameter) for value in part.values)
+        return has_literals and part.collation is not None and isinstance(self.find_origin(part.subject), ColumnRef)
 
     def _connect(self, conditions: Iterable[Callable[[], Register]], *, is_and: bool) -> Register:
         result, opcode = self.code.make_variable(int(is_and)), opcodes.Logic.AND if is_and else opcodes.Logic.OR
@@ -351,34 +443,33 @@ class ExpressionCompiler:
                 self.code.emit(instructions.jump_if(decisive, result, end))
         return result
 
-    def _compile_case(self, expr: tree.Case) -> Register:
+    def _compile_case(self, expr: Case) -> Register:
         code, result = self.code, self.code.allocate()
         with code.skippable() as end:
-            for condition, value in zip(expr.operands[::2], expr.operands[1::2], strict=False):
+            for condition, value in zip(expr.args[::2], expr.args[1::2], strict=False):
                 with code.skippable() as next_branch:
                     self.jump_unless((condition,), next_branch)
                     code.emit(instructions.copy(result, self.compile(value)))
                     code.emit(instructions.jump(end))
             needs_python = code.needs_python  # the default is often for rare values
-            code.emit(instructions.copy(result, self.compile(expr.operands[-1])))
+            code.emit(instructions.copy(result, self.compile(expr.args[-1])))
             code.needs_python = needs_python
         return result
 
-    def _compile_coalesce(self, expr: tree.Coalesce) -> Register:
+    def _compile_coalesce(self, expr: Coalesce) -> Register:
         result = self.code.allocate()
         with self.code.skippable() as end:
-            for operand in expr.operands:
+            for operand in expr.args:
                 self.code.emit(instructions.copy(result, self.compile(operand)))
                 self.code.emit(instructions.jump_if("NotNull", result, end))
         return result
 
-    def _compile_let(self, expr: tree.Let) -> Register:
+    def _compile_let(self, expr: Let) -> Register:
         with self.forgetting():
-            for value in map(find_origin, expr.operands[:-1]):
-                self.known[value] = self.compile(value)
-            return self.compile(expr.operands[-1])
+            self._make_known(expr.args[:-1])
+            return self.compile(expr.args[-1])
 
-    def _compile_exists(self, expr: tree.Exists) -> Register:
+    def _compile_exists(self, expr: Exists) -> Register:
         code, result = self.code, self.code.make_variable(0)
 
         def consume(_: object) -> None:
@@ -391,7 +482,9 @@ class ExpressionCompiler:
             self.emit_query(query, consume, wanted=1)
         return result
 
-    def _compile_scalar(self, expr: tree.Scalar) -> Register:
+    def _compile_scalar(self, expr: Scalar) -> Register:
+        if expr.allows_several:
+            raise NeedsDuckDB
         code, result, flag = self.code, self.code.make_variable(None), self.code.make_variable(None)
 
         def consume(compile_row: Callable[[], list[Register]]) -> None:
@@ -405,55 +498,49 @@ class ExpressionCompiler:
         return result
 
 
-def find_origin(expr: Expr) -> Expr:
-    """Return the node whose value `expr` only passes on under another type."""
-    while isinstance(expr, tree.Relabel | tree.RoundedVariable):
-        expr = expr.operands[0]
-    return expr
+def is_primitive(expr: Expr) -> bool:
+    """Return True if the compiler has instructions for the node, and so doesn't expand it."""
+    return type(expr) in _HANDLERS and not expr.keeps_value
 
 
-def _compares_strings(part: KeyPart) -> bool:
-    has_literals = all(isinstance(find_origin(value), tree.Parameter) for value in part.values)
-    return has_literals and part.collation is not None and isinstance(find_origin(part.subject), tree.ColumnRef)
+def _find_failing_node(expansion: Expr) -> Expr | None:
+    """Return the node of an expansion that needs the fallback. An operand has its own, and an effect can't have one."""
+    while expansion.keeps_value and not expansion.operation:
+        expansion = expansion.args[0]
+    has_effect = isinstance(expansion, PythonCall) and (expansion.is_stateful or expansion.function.may_wait)
+    return None if expansion.operation or has_effect or isinstance(expansion, DuckDBCall) else expansion
 
 
-def _is_from_literals(expr: Expr) -> bool:
-    """Return True for a literal, or a conversion of one."""
-    while isinstance(expr, tree.Cast | tree.CollationKey | tree.Relabel):
-        expr = expr.operands[0]
-    return isinstance(expr, tree.Constant | tree.Parameter)
-
-
-_LEAVES = frozenset((tree.Constant, tree.Parameter, tree.ColumnRef, tree.Relabel, tree.DateString, tree.BranchValue))
-_HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
-    **dict.fromkeys(
-        (tree.Call, tree.Cast, tree.LocalTime, tree.PrefixMatch, tree.RoundedVariable), ExpressionCompiler._compile_call
-    ),
-    **dict.fromkeys(
-        (tree.Relabel, tree.DateString, tree.BranchValue, tree.InQuery, tree.Indexable),
-        lambda compiler, expr: compiler.compile(expr.operands[0]),
-    ),
-    tree.And: ExpressionCompiler._compile_connective,
-    tree.Or: ExpressionCompiler._compile_or,
-    tree.Constant: lambda compiler, expr: compiler.code.add_constant(expr.value),
-    tree.Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index),
-    tree.Random: ExpressionCompiler._compile_random,
-    tree.ColumnRef: ExpressionCompiler._compile_column,
-    tree.RollupKey: ExpressionCompiler._compile_rollup_key,
+_Handler = Callable[[ExpressionCompiler, Any], Register]
+_LEAVES = frozenset((Constant, Parameter, ColumnRef))
+_HANDLERS: dict[type, _Handler] = {
+    Call: ExpressionCompiler._compile_call,
+    Cast: ExpressionCompiler._compile_call,
+    Accumulator: ExpressionCompiler._refuse,
+    WindowCall: ExpressionCompiler._refuse,
+    And: ExpressionCompiler._compile_connective,
+    Or: ExpressionCompiler._compile_or,
+    Constant: lambda compiler, expr: compiler.code.add_constant(expr.computed_value),
+    Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index),
+    Random: ExpressionCompiler._compile_random,
+    ColumnRef: ExpressionCompiler._compile_column,
+    GroupKey: ExpressionCompiler._compile_rollup_key,
+    RollupFlags: ExpressionCompiler._compile_rollup_flags,
     DuckDBCall: ExpressionCompiler._compile_duckdb_call,
-    tree.PythonCall: ExpressionCompiler._compile_python_call,
-    tree.TextSearch: ExpressionCompiler._compile_text_search,
-    tree.Relevance: ExpressionCompiler._compile_relevance,
-    tree.CurrentTime: ExpressionCompiler._compile_current_time,
-    tree.CollationKey: ExpressionCompiler._compile_collation_key,
-    tree.Comparison: ExpressionCompiler._compile_comparison,
-    tree.InList: ExpressionCompiler._compile_in_list,
-    tree.Case: ExpressionCompiler._compile_case,
-    tree.RepeatedOr: lambda compiler, expr: compiler.repetitions.compile_test(expr, expr.repetition),
-    tree.RepeatedCase: lambda compiler, expr: compiler.repetitions.compile_case(expr),
-    tree.RepeatedParameter: lambda compiler, expr: compiler.repetitions.get_literal(expr.index),
-    tree.Coalesce: ExpressionCompiler._compile_coalesce,
-    tree.Let: ExpressionCompiler._compile_let,
-    tree.Exists: ExpressionCompiler._compile_exists,
-    tree.Scalar: ExpressionCompiler._compile_scalar,
+    PythonCall: ExpressionCompiler._compile_python_call,
+    TextSearch: ExpressionCompiler._compile_text_search,
+    Relevance: ExpressionCompiler._compile_relevance,
+    CurrentTime: ExpressionCompiler._compile_current_time,
+    CollationKey: ExpressionCompiler._compile_collation_key,
+    Comparison: ExpressionCompiler._compile_comparison,
+    InList: ExpressionCompiler._compile_in_list,
+    LongInList: ExpressionCompiler._compile_in_list,
+    Case: ExpressionCompiler._compile_case,
+    RepeatedOr: lambda compiler, expr: compiler.repetitions.compile_test(expr, expr.repetition),
+    RepeatedCase: lambda compiler, expr: compiler.repetitions.compile_case(expr),
+    RepeatedParameter: lambda compiler, expr: compiler.repetitions.get_literal(expr.index),
+    Coalesce: ExpressionCompiler._compile_coalesce,
+    Let: ExpressionCompiler._compile_let,
+    Exists: ExpressionCompiler._compile_exists,
+    Scalar: ExpressionCompiler._compile_scalar,
 }

@@ -8,15 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import tzinfo
 from functools import cached_property
 
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, list_sources
-from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource, list_sources
 from aurora_mysql.sql.lower.rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query, make_compiler
 from aurora_mysql.sql.lower.rows.searches import compile_search
@@ -34,7 +36,7 @@ class LockPlan:
     query: Query
     locks: dict[TableSource, Lock]
     parameter_count: int
-    zone: tzinfo
+    context: RowContext
     program: RowProgram | None = None
 
     @cached_property
@@ -52,7 +54,7 @@ class LockPlan:
         if not _list_tables(query).issuperset(self.locks):
             query = self.query  # a value has a subquery
         try:
-            program = compile_query(query, AccessPlanner(), self.parameter_count, self.zone, locks=self.locks)
+            program = compile_query(query, AccessPlanner(), self.parameter_count, self.context, locks=self.locks)
         except NeedsDuckDB:
             return None
         return program if all(site.is_pure for site in program.functions) else None
@@ -68,8 +70,8 @@ class LockPlan:
             return None, list(self.locks)
 
 
-def _list_tables(query: Query) -> set[tree.Source]:
-    pending, seen, tables = list[Expr | Query]([query]), set[Expr | Query](), set[tree.Source]()
+def _list_tables(query: Query) -> set[Source]:
+    pending, seen, tables = list[Expr | Query]([query]), set[Expr | Query](), set[Source]()
     while pending:
         if (node := pending.pop()) not in seen:
             seen.add(node)
@@ -101,8 +103,8 @@ class _RangeCompiler:
     """
 
     def __init__(self, plan: LockPlan) -> None:
-        self.code = Assembler(plan.parameter_count, plan.zone)
-        self._compiler = make_compiler(self.code, AccessPlanner())
+        self.code = Assembler(plan.parameter_count, plan.context.zone)
+        self._compiler = make_compiler(self.code, AccessPlanner(), plan.context)
         self._compiler.locks, self._compiler.keeps_order = plan.locks, False
         self._done: set[TableSource] = set()
         self._failed: set[TableSource] = set()

@@ -9,9 +9,12 @@ from functools import partial
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
 from aurora_mysql.core.programs.operands import BufferId, Label, Register
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, SuppliedSource
-from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Comparison, Expr, Query, Source, TableSource
-from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler, find_origin
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.predicates import Comparison
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
+from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, SuppliedSource, TableSource
+from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower.rows.searches import compile_search, describe_reading
 from aurora_mysql.sql.plan.catalog_reads import HashKey, list_hash_keys
@@ -52,7 +55,7 @@ class LoopCompiler:
         for source, _ in plans[0].loops.list_reads():
             if isinstance(source, CurrentRow):
                 continue
-            if type(source) is Source:
+            if not isinstance(source, TableSource | DerivedSource | SuppliedSource):
                 raise NeedsDuckDB
             positions: Sequence[int] = range(1 + max((at for owner, at in used if owner is source), default=-1))
             if isinstance(source, DerivedSource | SuppliedSource):
@@ -191,11 +194,11 @@ class LoopCompiler:
         dependencies, merged = self._compiler.planner.dependencies, self._compiler.merged
         for test in loop.filters:
             if isinstance(test, Comparison) and VOLATILE in (inputs := dependencies.find_all([test], merged)):
-                for side in test.operands if loop.source in dict(inputs) else ():
+                for side in test.args if loop.source in dict(inputs) else ():
                     owners = dict(dependencies.find_all([side], merged))
                     is_outer = len(owners) > 1 and loop.source not in owners
                     if is_outer and VOLATILE[0] in owners and not dependencies.has_volatile_builtin(side):
-                        yield find_origin(side)
+                        yield self._compiler.find_origin(side)
 
     def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> BufferId:
         compiler, code = self._compiler, self._code

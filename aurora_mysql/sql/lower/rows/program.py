@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
-from aurora_mysql.sql.bound_tree.tree import FunctionSite, PythonFunction
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, PythonFunction
 from aurora_mysql.sql.plan.searches import Search
 
 

@@ -12,9 +12,11 @@ from typing import NamedTuple, Protocol
 
 from aurora_mysql.core.programs import instructions, opcodes
 from aurora_mysql.core.programs.operands import BufferId, Label, Register
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.conversions import CollationKey
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.predicates import InList, RepeatedOr
 from aurora_mysql.sql.lower.rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.nodes import RepeatedCase
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, list_tests, match_keys
@@ -54,11 +56,11 @@ class RepetitionCompiler(NamedTuple):
             self.state.values[keys] = self._evaluate(keys.repetition, [part.values for part in keys.parts])
         return self.state.values[keys]
 
-    def compile_test(self, expr: tree.InList | tree.RepeatedOr, repetition: Repetition) -> Register:
+    def compile_test(self, expr: InList | RepeatedOr, repetition: Repetition) -> Register:
         code, tests = self.compiler.code, list_tests(expr)
         if (keys := match_keys(tests, repetition)) is not None:
             return self._find(keys, [])
-        if isinstance(expr, tree.InList):
+        if isinstance(expr, InList):
             raise NeedsDuckDB  # the loop would evaluate the subject again for each unit
         result = code.make_variable(0)
         with code.skippable() as end, self._scan(repetition) as unit:
@@ -69,9 +71,9 @@ class RepetitionCompiler(NamedTuple):
                 code.emit(instructions.jump_if("True", result, end))
         return result
 
-    def compile_case(self, expr: tree.RepeatedCase) -> Register:
+    def compile_case(self, expr: RepeatedCase) -> Register:
         compiler, code, repetition = self.compiler, self.compiler.code, expr.repetition
-        conditions, values, result = expr.operands[:-1:2], expr.operands[1::2], code.allocate()
+        conditions, values, result = expr.args[:-1:2], expr.args[1::2], code.allocate()
         keys = match_keys(conditions, repetition)
         with code.skippable() as end:
             with self._scan(repetition) if keys is None else self._if_found(keys) as unit, code.skippable() as skip:
@@ -79,7 +81,7 @@ class RepetitionCompiler(NamedTuple):
                     compiler.jump_unless([conditions[number]] if keys is None else (), skip)
                     code.emit(instructions.copy(result, compiler.compile(values[number])))
                     code.emit(instructions.jump(end))
-            code.emit(instructions.copy(result, compiler.compile(expr.operands[-1])))
+            code.emit(instructions.copy(result, compiler.compile(expr.args[-1])))
         return result
 
     def repeat(self, repetition: Repetition, emit_body: Callable[[], None]) -> None:
@@ -156,4 +158,4 @@ class RepetitionCompiler(NamedTuple):
 
 
 def _to_key(value: Expr, collation: str | None) -> Expr:
-    return value if collation is None else tree.CollationKey(value.type, (value,), collation=collation, is_sorted=False)
+    return value if collation is None else CollationKey(value.type, (value,), collation=collation, is_sorted=False)

@@ -9,7 +9,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
 from aurora_mysql.core.programs.operands import Register
-from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import SuppliedSearch, TableUse

@@ -99,22 +99,22 @@ def analyze_expression(expression: str) -> ExpressionFacts:
 
 def _find_columns(nodes: Sequence[Node], tokens: Mapping[int, Token]) -> Iterator[ColumnReference]:
     for node in nodes:
-        if isinstance(node, exp.Column) and OFFSET in node.this.meta and not is_bare_word(node):
+        if isinstance(node, exp.Column) and OFFSET.is_on(node.this) and not is_bare_word(node):
             parts = [node.args[key] for key in ("db", "table", "this") if key in node.args]
-            end = tokens[node.this.meta[OFFSET]].end
-            yield ColumnReference(parts[0].meta[OFFSET], end, node.name, tuple(part.name for part in parts[:-1]))
+            end = tokens[OFFSET.read(node.this)].end
+            yield ColumnReference(OFFSET.read(parts[0]), end, node.name, tuple(part.name for part in parts[:-1]))
 
 
 def _find_calls(nodes: Sequence[Node], tokens: Mapping[int, Token]) -> Iterator[tuple[int, Call]]:
     for node in nodes:
         if is_bare_word(node):
-            yield node.this.meta[OFFSET], Call(node.name.lower(), has_arguments=False)
-        elif isinstance(node, exp.Dot) and OFFSET in node.this.meta:
+            yield OFFSET.read(node.this), Call(node.name.lower(), has_arguments=False)
+        elif isinstance(node, exp.Dot) and OFFSET.is_on(node.this):
             name = f"{node.this.name}.{node.expression.name}".lower()
-            yield node.this.meta[OFFSET], Call(name, bool(node.expression.expressions))
-        elif isinstance(node, exp.Func) and OFFSET in node.meta:
+            yield OFFSET.read(node.this), Call(name, bool(node.expression.expressions))
+        elif isinstance(node, exp.Func) and OFFSET.is_on(node):
             has_arguments = not isinstance(node, exp.Anonymous) or bool(node.expressions)
-            yield node.meta[OFFSET], Call(_spell(tokens[node.meta[OFFSET]]), has_arguments)
+            yield OFFSET.read(node), Call(_spell(tokens[OFFSET.read(node)]), has_arguments)
 
 
 def referenced_columns(expression: str) -> set[str]:
@@ -179,14 +179,14 @@ def canonicalize(expression: str, names: Mapping[str, str], unknown: Callable[[s
     texts = {start: _spell(token) for start, token in tokens.items()}
     for node in _try_list_nodes(expression) or ():
         if isinstance(node, exp.Window):
-            raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_USE, texts[node.meta[OFFSET]])
+            raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_USE, texts[OFFSET.read(node)])
         if isinstance(node, exp.Distinct | exp.Order):
             raise mysql_error(ER.INVALID_GROUP_FUNC_USE)
         if is_bare_word(node):
-            texts[node.this.meta[OFFSET]] = _STORED_NAMES.get(node.name.lower(), node.name.lower()) + "()"
+            texts[OFFSET.read(node.this)] = _STORED_NAMES.get(node.name.lower(), node.name.lower()) + "()"
         elif isinstance(node, exp.Escape) and isinstance(node.expression, exp.Introducer):
             # SHOW CREATE TABLE prints an introducer, which earlier releases can't parse here.
-            start = node.expression.meta[OFFSET]
+            start = OFFSET.read(node.expression)
             texts[start] = _INTRODUCER.sub("", texts[start])
     for column in facts.columns:
         if column.qualifiers or column.name.lower() not in names:

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from sqlglot import exp
 
+from aurora_mysql.sql.parse.meta_keys import PARAM, MetaKey
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED
 from aurora_mysql.sql.parse.tokens.lexer import unescape
 from aurora_mysql.sql.parse.tokens.statement import BoundBytes
@@ -21,9 +22,9 @@ _PLACEHOLDERS = {"?": PARAMETER, "?s": STRING, "?*s": STRING, "?i": INTEGER, "?I
 _KNOWN_SYMBOLS = _PLACEHOLDERS | {token: token for token in (*RESERVED, *"(),.=<>+-*/")}
 _MAX_WORD_LENGTH = 64
 #: The meta key for the offset in the text of a name, call, star or introducer. sqlglot's parser uses the same key.
-OFFSET = "start"
+OFFSET = MetaKey[int]("start")
 #: The meta key that is true for a hexadecimal literal that stands for `BoundBytes`.
-IS_BOUND = "is_bound"
+IS_BOUND = MetaKey[bool]("is_bound")
 
 _T = TypeVar("_T")
 
@@ -124,7 +125,7 @@ class GrammarCursor:
     def locate(self, node: Node, position: int | None = None) -> Node:
         """Return `node` with the OFFSET of the token at `position`, or else of the last consumed token."""
         if self.offsets:
-            node.meta[OFFSET] = self.offsets[self.position - 1 if position is None else position]
+            OFFSET.set(node, self.offsets[self.position - 1 if position is None else position])
         return node
 
     def advance(self) -> str:
@@ -232,7 +233,7 @@ class GrammarCursor:
                 self.refuse(-1)
             node = kind(this=digits)
             if isinstance(token, BoundBytes):
-                node.meta[IS_BOUND] = True
+                IS_BOUND.set(node, True)
             return node
         if token[0] == "-":  # A bound value.
             return make_node(exp.Neg, this=exp.Literal(this=token[1:], is_string=False))
@@ -240,6 +241,6 @@ class GrammarCursor:
 
     def pin(self, node: Node) -> Node:
         """Return `node`. If it is a parameter, record that the tree is valid only for its current value."""
-        if "param" in node.meta:
-            self.pinned.add(node.meta["param"])
+        if PARAM.is_on(node):
+            self.pinned.add(PARAM.read(node))
         return node

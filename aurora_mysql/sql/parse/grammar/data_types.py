@@ -6,6 +6,7 @@ from sqlglot import exp
 from sqlglot.dialects.mysql import MySQL
 
 from aurora_mysql.sql.parse.grammar.cursor import INTEGER, STRING, GrammarCursor, is_word
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.parse.trees import Node, make_node
 
@@ -19,7 +20,7 @@ _CAST_TYPES = {
 }
 _IMPLIED_CHARSETS = {"ASCII": "latin1", "UNICODE": "ucs2", "NCHAR": "utf8mb3"}
 #: The key in the meta of the type ``CHAR BINARY``.
-HAS_BINARY_COLLATION = "has_binary_collation"
+HAS_BINARY_COLLATION = MetaKey[bool]("has_binary_collation")
 #: sqlglot's type for each name of one or two words.
 TYPES = {
     words: exp.DType[token.name]
@@ -66,7 +67,7 @@ def parse_cast_type(cursor: GrammarCursor) -> Node:
         if charset := accept_charset(cursor) or (implied and exp.Var(this=implied)):
             node.args.update(this=exp.DType.CHARACTER_SET, kind=charset)
         if is_binary or cursor.accept("BINARY"):
-            node.meta[HAS_BINARY_COLLATION] = True
+            HAS_BINARY_COLLATION.set(node, True)
         if cursor.accept("COLLATE"):
             if charset:
                 cursor.refuse()

@@ -22,6 +22,7 @@ from aurora_mysql.sql.parse.grammar.cursor import (
 )
 from aurora_mysql.sql.parse.grammar.data_types import TYPES
 from aurora_mysql.sql.parse.grammar.operators import ARITHMETIC, LEVELS
+from aurora_mysql.sql.parse.meta_keys import copy_meta
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS, INTERVAL_UNITS, word_set
 from aurora_mysql.sql.parse.trees import Node, make_node
 
@@ -153,7 +154,7 @@ def _parse_prefixed_literal(cursor: GrammarCursor) -> Node:
     if prefix[0] != "_":
         kind = exp.DataType(this=_TYPED_LITERALS[prefix.upper()])
         node = make_node(exp.Cast, this=_parse_adjacent_literals(cursor), to=kind)
-        node.meta[TYPED_LITERAL] = True
+        TYPED_LITERAL.set(node, True)
         if not isinstance(node.this, exp.Literal):
             cursor.refuse()
         return node
@@ -171,7 +172,7 @@ def _parse_prefixed_literal(cursor: GrammarCursor) -> Node:
 def parse_string_alias(cursor: GrammarCursor, item: Node) -> Node:
     literal = cursor.pin(cursor.literal(STRING))
     alias = exp.Identifier(this=literal.this, quoted=True)
-    alias.meta.update(literal.meta)
+    copy_meta(literal, alias)
     return make_node(exp.Alias, this=item, alias=alias)
 
 

@@ -8,6 +8,7 @@ from aurora_mysql.sql.parse.grammar.calls import parse_group_term, parse_order_b
 from aurora_mysql.sql.parse.grammar.cursor import (
     END,
     INTEGER,
+    OFFSET,
     PARAMETER,
     STRING,
     VARIABLE,
@@ -30,13 +31,14 @@ from aurora_mysql.sql.parse.grammar.tables import (
     parse_table_name,
 )
 from aurora_mysql.sql.parse.hints import COMMENT, FIXED_ORDER
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS
 from aurora_mysql.sql.parse.tokens.statement import HintedKeyword
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 _SET_OPERATIONS: dict[str, type[Node]] = {"UNION": exp.Union, "EXCEPT": exp.Except, "INTERSECT": exp.Intersect}
-#: The node of ``GROUP BY ROLLUP (...)`` keeps the meta of the call under this key.
-ROLLUP_CALL = "rollup_call"
+#: The node of ``GROUP BY ROLLUP (...)`` keeps the `OFFSET` of the call under this key.
+ROLLUP_CALL = MetaKey[int | None]("rollup_call")
 
 
 def _select_all(source: Node) -> Node:
@@ -160,7 +162,7 @@ def _parse_query_block(cursor: GrammarCursor) -> Node:
 def attach_hints(cursor: GrammarCursor, position: int, block: Node) -> Node:
     """Return `block` with the optimizer hints of its keyword, which is at `position`."""
     if isinstance(keyword := cursor.tokens[position], HintedKeyword):
-        block.meta[COMMENT] = keyword.comment
+        COMMENT.set(block, keyword.comment)
     return block
 
 
@@ -200,7 +202,7 @@ def _parse_select(cursor: GrammarCursor) -> Node:
         first = make_node(exp.Table, this=make_identifier(cursor.advance())) if is_dual else parse_table(cursor)
         select.args["from_"] = make_node(exp.From, this=first)
         if modifiers and any(modifier.this == "STRAIGHT_JOIN" for modifier in modifiers):
-            first.meta[FIXED_ORDER] = True
+            FIXED_ORDER.set(first, True)
         if not is_dual:
             add_joins(cursor, select)
     add_where(cursor, select)
@@ -223,7 +225,7 @@ def _parse_group(cursor: GrammarCursor) -> Node:
         [call] = group.expressions
         if isinstance(call, exp.Anonymous) and call.name.upper() == "ROLLUP" and call.expressions:
             group.args.update(expressions=call.expressions, rollup=[exp.Rollup()])
-            group.meta[ROLLUP_CALL] = call.meta
+            ROLLUP_CALL.set(group, OFFSET.get(call))
     return group
 
 

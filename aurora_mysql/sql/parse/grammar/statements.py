@@ -41,6 +41,7 @@ from aurora_mysql.sql.parse.grammar.tables import (
     parse_table,
     parse_table_name,
 )
+from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.parse.trees import Node, list_nodes, make_node
@@ -161,7 +162,7 @@ def _parse_update(cursor: GrammarCursor) -> Node:
     add_where(cursor, update)
     add_order_and_limit(cursor, update)
     if ignores:
-        update.meta["ignore"] = True
+        IGNORES.set(update, True)
     return update
 
 
@@ -169,7 +170,7 @@ def _parse_delete(cursor: GrammarCursor) -> Node:
     delete = make_node(exp.Delete)
     while word := cursor.accept_any(("LOW_PRIORITY", "QUICK", "IGNORE")):
         if word == "IGNORE":
-            delete.meta["ignore"] = True
+            IGNORES.set(delete, True)
     is_from = cursor.accept("FROM")
     first, *others = cursor.comma_list(_parse_deleted_table)
     if is_single := is_from and not others and cursor.symbol != "USING":
@@ -249,7 +250,7 @@ def _fold_qualifiers(expression: str) -> str:
     parts = []
     end = 0
     columns = [node for node in list_nodes(parse_expression(cursor)) if isinstance(node, exp.Column) and node.table]
-    for start, stop in sorted((column.parts[0].meta[OFFSET], column.this.meta[OFFSET]) for column in columns):
+    for start, stop in sorted((OFFSET.read(column.parts[0]), OFFSET.read(column.this)) for column in columns):
         parts += [expression[end:start], lower_name(expression[start:stop])]
         end = stop
     return "".join(parts) + expression[end:]

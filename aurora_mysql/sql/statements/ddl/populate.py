@@ -24,7 +24,7 @@ from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS
 from aurora_mysql.sql.bind.output import EXACT
-from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
@@ -126,14 +126,17 @@ async def run_select(
 def _mark_stored_items(query: Node, outputs: Sequence[OutputColumn], declared: Sequence[ColumnSpec]) -> None:
     """Make the query return the instant for a TIMESTAMP column, and all digits of a quotient for a declared column."""
     kinds = {column.name.lower(): column.type.name for column in declared}
-    query.meta[TIMESTAMP_TARGETS] = [
-        at
-        for at, output in enumerate(outputs)
-        if output.type.kind == "datetime" and kinds.get(output.name.lower()) in (None, "timestamp")
-    ]
+    TIMESTAMP_TARGETS.set(
+        query,
+        [
+            at
+            for at, output in enumerate(outputs)
+            if output.type.kind == "datetime" and kinds.get(output.name.lower()) in (None, "timestamp")
+        ],
+    )
     for item in query.expressions:
         if item.alias.lower() in kinds:
-            item.this.meta[EXACT] = True
+            EXACT.set(item.this, True)
 
 
 def add_selected_columns(run: DdlRun, spec: TableSpec, selected: SelectResult) -> TableSpec:

@@ -236,7 +236,7 @@ def _qualify_names(run: DdlRun, definition: str) -> str:
         if is_stored and not isinstance(call.parent, exp.Dot):
             names.append(call)
     prefix = f"{backtick(run.database)}."
-    return replace_spans(definition, [(name.meta[OFFSET], name.meta[OFFSET], prefix) for name in names])
+    return replace_spans(definition, [(OFFSET.read(name), OFFSET.read(name), prefix) for name in names])
 
 
 def is_valid_column_name(name: str) -> bool:
@@ -273,14 +273,14 @@ def _expand_stars(definition: str, selects: Sequence[exp.Select], resolved: Reso
         columns = [column for _, _, column in resolved.entries.get(id(select), ()) if column is not None]
         # The star that stands for TABLE or VALUES is not in the text.
         items = [(item.this if isinstance(item, exp.Column) else item, item) for item in located.expressions]
-        stars = {last.meta[OFFSET]: item for last, item in items if isinstance(last, exp.Star) and OFFSET in last.meta}
+        stars = {OFFSET.read(last): item for last, item in items if isinstance(last, exp.Star) and OFFSET.is_on(last)}
         named = {at: _list_table_columns(star, columns) for at, star in stars.items() if star.text("table")}
         is_join = len({id(column.relation) for column in columns}) > 1
         for at, star in stars.items():
             before, after = (sum(len(named[n]) for n in named if (n > at) == later) for later in (False, True))
             own = named.get(at) or list(dict.fromkeys(columns[before : len(columns) - after]))
             if own:
-                start = (star.args.get("db") or star.args.get("table") or star).meta[OFFSET]
+                start = OFFSET.read(star.args.get("db") or star.args.get("table") or star)
                 edits.append((start, at + 1, _format_star(star.text("db"), own, is_qualified=is_join or at in named)))
     return replace_spans(definition, edits)
 

@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.into_targets import mark_program_targets
+from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
@@ -77,9 +78,9 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
         remove_default_escapes(tree)
     plan_ctx.rewrites_literals = shape.rewrites_literals
     plan_ctx.stores_values = statement.tokens[-1] == STORED_VALUE
-    if tree.meta.get("ignore"):
+    if IGNORES.get(tree):
         for query in tree.find_all(exp.Query):
-            query.meta["ignore"] = True
+            IGNORES.set(query, True)
     hint_error = unknown_key(tree, plan_ctx) if _HINTS.search(shape.key) else None
     returns_all_rows = not plan_ctx.ctx.call_stack.programs and plan_ctx.settings.sql_select_limit >= NO_LIMIT
     if returns_all_rows and hint_error is None and (page := try_plan_locked_page(tree, plan_ctx)) is not None:
@@ -127,9 +128,9 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
     if statement.type not in QUERY_TYPES:
         raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     apply_select_limit(tree, plan_ctx)
-    unwrap(tree).meta[RETURNED] = not plan_ctx.stores_values
+    RETURNED.set(unwrap(tree), not plan_ctx.stores_values)
     if statement.into and not unwrap(tree).args.get("distinct"):
-        unwrap(tree).meta[EXACT] = True
+        EXACT.set(unwrap(tree), True)
     return plan_select(tree, plan_ctx)
 
 

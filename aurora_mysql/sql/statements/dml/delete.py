@@ -13,12 +13,13 @@ from aurora_mysql.engine.transaction.write_input import read_batches
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import Target, bind_target_rows
-from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.statements.dml.distinct_targets import (
@@ -141,7 +142,7 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         check_safe_join(ast, rows)
     query = compile_target_rows(rows, locks=locks)
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
-    plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))
+    plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(IGNORES.get(ast)), is_joined=bool(joins))
     plan.repeats_search = (
         limit is not None and state is None and not plan.ignore and _cascades_to_itself(query.targets[0].table)
     )

@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.fingerprint import literal_key
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parser import literal_text
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import make_string_type
@@ -45,7 +46,7 @@ async def evaluate_columns(
             return None
         copy = exp.Paren(this=node.copy())
         for inner in list(copy.walk()):
-            index = inner.meta.pop("param", None)
+            index = PARAM.pop(inner)
             if index is None:
                 continue
             values = literals[index]

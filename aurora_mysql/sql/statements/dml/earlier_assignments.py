@@ -15,6 +15,7 @@ from aurora_mysql.sql.bind.written_columns import list_matches
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.registry import SAME_STRING
+from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 from aurora_mysql.sql.parse.trees import list_nodes
@@ -50,7 +51,7 @@ class EarlierAssignments:
         self._converted: set[str] = set()
         #: The items that `_converted` doesn't reflect yet. Most are never read.
         self._unchecked: list[tuple[str, exp.Expression]] = []
-        self._may_clamp = not plan_ctx.settings.strict or bool(statement.meta.get("ignore"))
+        self._may_clamp = not plan_ctx.settings.strict or bool(IGNORES.get(statement))
         self._direct: str = statement.this.alias_or_name
         #: The items in the order in which they apply.
         self.items: list[exp.Expression] = statement.expressions
@@ -81,7 +82,7 @@ class EarlierAssignments:
         if not any(one.name.lower() in self._converted or one.find_ancestor(exp.Query) for one in reads):
             return None
         for one in reads:
-            one.meta[READS_NEW_VALUE] = True
+            READS_NEW_VALUE.set(one, True)
         return copy
 
     def _list_assigned(self, value: exp.Expression, values: _Values) -> list[exp.Column]:
@@ -156,7 +157,7 @@ class EarlierAssignments:
             if self._effects is not None and self._effects.is_stateful(earlier):
                 # Evaluating the value again would repeat its effects.
                 if alias == self._direct:
-                    node.meta[READS_NEW_VALUE] = True
+                    READS_NEW_VALUE.set(node, True)
                 continue
             self._copied_nodes += len(list_nodes(earlier))
             if self._copied_nodes > _MAX_COPIED_NODES:

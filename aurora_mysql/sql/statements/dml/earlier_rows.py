@@ -133,5 +133,6 @@ class EarlierRows:
 def _mark(nodes: Sequence[exp.Expression]) -> bool:
     for node in nodes:
         marked = node.expression if isinstance(node, exp.Dot) else node
-        marked.meta[STATEFUL_READ if isinstance(node, exp.Parameter) else STATEFUL_CALL] = True
+        key = STATEFUL_READ if isinstance(node, exp.Parameter) else STATEFUL_CALL
+        key.set(marked, True)
     return bool(nodes)

@@ -13,6 +13,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.sql.bind.column_names import ColumnNames
+from aurora_mysql.sql.bind.output import FILLED
 from aurora_mysql.sql.bind.write_names import Names, Relation, qualify, substitute
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import (
@@ -66,7 +67,7 @@ def hoist_dependent_expressions(select: exp.Expression, earlier: EarlierRows, pl
 def _is_plain(select: exp.Select, allowed: frozenset[str]) -> bool:
     parts = {name for name, value in select.args.items() if value}
     combines_rows = any(contains_aggregate(item) or contains_window(item) for item in select.expressions)
-    if "from_" not in parts or parts - allowed or combines_rows or "filled" in select.meta:
+    if "from_" not in parts or parts - allowed or combines_rows or FILLED.is_on(select):
         return False
     aliases = [node.alias_or_name.lower() for node in _list_sources(select)]
     return len(set(aliases)) == len(aliases)

@@ -19,11 +19,12 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS
 from aurora_mysql.sql.bind.written_columns import bind_inserted_columns, bind_written_column
-from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.parse.default_keyword import is_default
+from aurora_mysql.sql.parse.meta_keys import IGNORES, PARAM, REPLACES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.samples import SAMPLE, Sample
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
@@ -44,7 +45,7 @@ from aurora_mysql.sql.type_rules.result_coercion import convert_rows, find_conve
 
 
 def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
-    """Plan INSERT or REPLACE (``ast.meta["replace"]``), with ``ast.meta["ignore"]``.
+    """Plan INSERT or REPLACE.
 
     Raises:
         MySQLError: 1146, 1054, 1110, 1136, 1235 and what expressions raise.
@@ -59,9 +60,7 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     columns = bind_inserted_columns(table, names)
     source = ast.args.get("expression")
     source = source and unwrap(source)
-    plan = InsertPlan(
-        table, columns, plan_ctx, replace=bool(ast.meta.get("replace")), ignore=bool(ast.meta.get("ignore"))
-    )
+    plan = InsertPlan(table, columns, plan_ctx, replace=bool(REPLACES.get(ast)), ignore=bool(IGNORES.get(ast)))
     if target.args.get("partition") is not None:
         plan.writer.add_partition_check(partition_condition(table, target.args["partition"]), plan_ctx)
     if isinstance(source, exp.Select):
@@ -79,14 +78,14 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             if len(row) != len(plan.targets):
                 raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, number)
         rows = [[_adapt_to_column(*pair) for pair in zip(row, plan.targets, strict=True)] for row in rows]
-        plan.sample = ast.meta.get(SAMPLE)
+        plan.sample = SAMPLE.get(ast)
         plan.rows = [[_compile_value(node, table, plan_ctx) for node in row] for row in rows]
         if plan.writer.generated:
             plan.drop_generated_values()
     elif isinstance(source, exp.Query):
         query: Any = source
         plan_ctx.stores_values = True
-        query.meta[TIMESTAMP_TARGETS] = [at for at, column in enumerate(columns) if column.type.name == "timestamp"]
+        TIMESTAMP_TARGETS.set(query, [at for at, column in enumerate(columns) if column.type.name == "timestamp"])
         plan.reads_own_table = any(node.name == table.name for node in source.find_all(exp.Table))
         if reads_table(source, (table.database, table.name), plan_ctx.catalog, database=plan_ctx.database):
             # MySQL then computes all rows first.
@@ -128,8 +127,8 @@ def _adapt_to_column(node: exp.Expression, column: Column) -> exp.Expression:
 
 
 def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) -> int | RowExpression | None:
-    if isinstance(node, exp.Literal) and node.meta.get("param") is not None:
-        return int(node.meta["param"])
+    if isinstance(node, exp.Literal) and PARAM.get(node) is not None:
+        return int(PARAM.read(node))
     return None if is_default(node) else RowExpression(node, table, plan_ctx)
 
 

@@ -8,6 +8,7 @@ from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
 from aurora_mysql.sql.type_rules import types
 
@@ -19,8 +20,8 @@ def _is_binary(column: Column | None) -> bool:
 def mark_literal_charset(tree: exp.Expression, charset: str) -> None:
     """Flag the client's string literals, to distinguish them from those that views and definitions add later."""
     for node in tree.find_all(exp.Literal):
-        if node.is_string and "param" in node.meta:
-            node.meta[LITERAL_CHARSET] = charset
+        if node.is_string and PARAM.is_on(node):
+            LITERAL_CHARSET.set(node, charset)
 
 
 def set_insert_codecs(plan: Plan, charset: str) -> None:

@@ -12,6 +12,7 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.write_names import Names, Relation, find_values_argument, is_column_name, is_default_call
 from aurora_mysql.sql.bind.written_columns import bind_assigned_column, bind_written_column
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.meta_keys import ROW_ALIAS, ROW_COLUMNS
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import column_type_of
@@ -23,10 +24,10 @@ _SELECT_PREFIX = "select$"
 
 def add_row_alias(names: Names, insert: exp.Expression, inserted: Sequence[str]) -> Relation | None:
     """Add the table of ``VALUES ... AS alias (columns)``, whose columns rename those that are `inserted`."""
-    if not (alias := insert.meta.get("row_alias")):
+    if not (alias := ROW_ALIAS.get(insert)):
         return None
     target = insert.this.this if isinstance(insert.this, exp.Schema) else insert.this
-    row = names.add_table(target, dict(zip(insert.meta["row_columns"], inserted, strict=False)))
+    row = names.add_table(target, dict(zip(ROW_COLUMNS.read(insert), inserted, strict=False)))
     row.alias, row.column_privilege = alias, None
     return row
 
@@ -68,7 +69,7 @@ class ProposedRow:
         self._extra_items: list[exp.Expression] = []
         self._extra_columns: list[Column] = []
         conflict, alias = insert.args["conflict"], target.alias_or_name
-        if insert.meta.get("row_alias") == alias:
+        if ROW_ALIAS.get(insert) == alias:
             plan_ctx.warn_extension(mysql_error(ER.NONUNIQ_TABLE, alias))
         nodes = [
             node
@@ -77,7 +78,7 @@ class ProposedRow:
             for node in item.expression.walk(prune=lambda part: find_values_argument(part) is not None)
         ]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
-        if columns and (insert.meta.get("row_alias") or _find_readable_source(insert)):
+        if columns and (ROW_ALIAS.get(insert) or _find_readable_source(insert)):
             self._rewrite_columns(insert, target, columns, [column.name for column in inserted], plan_ctx)
         for node in nodes:
             if (argument := find_values_argument(node)) is not None:

@@ -10,6 +10,7 @@ from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.sql.bind.write_names import is_column_name
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
+from aurora_mysql.sql.parse.meta_keys import REPLACES
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
@@ -44,7 +45,7 @@ def _record_insert(tree: exp.Insert, plan_ctx: PlanContext) -> None:
             *qualified,
             [node.name for node in explicit] or _list_implicit_columns(tree, target, qualified, plan_ctx),
         )
-        if tree.meta.get("replace"):
+        if REPLACES.get(tree):
             plan_ctx.require_on_table("DELETE", *qualified)
         if conflict is None:
             return

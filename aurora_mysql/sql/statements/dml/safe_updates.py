@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import TargetRows
-from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.plan.joins import AccessPlanner, Loop
 from aurora_mysql.sql.statements.select.locking import reads_no_rows
@@ -20,7 +20,7 @@ def check_safe_join(ast: exp.Expression, rows: TargetRows) -> None:
     """Raise 1175 for a multi-table statement, unless some join order finds the rows of each target by an index."""
     if not rows.queries.context.settings.sql_safe_updates or reads_no_rows(ast, rows.queries.context.plan_ctx):
         return
-    planner, select = rows.queries.planner, rows.query.reads
+    planner, select = rows.queries.planner, rows.query
     reference, aliases = planner.plan(select), {target.alias for target in rows.targets}
     has_orders = reference.count_one_row_loops() < len(reference.loops.loops)
     for plan in chain([reference], planner.list_join_orders(select) if has_orders else ()):

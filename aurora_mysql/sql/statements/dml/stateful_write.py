@@ -21,9 +21,11 @@ from aurora_mysql.engine.transaction.write_input import (
 )
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
-from aurora_mysql.sql.bound_tree.tree import Expr, Run
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
 from aurora_mysql.sql.plan.dependencies import Input
@@ -53,11 +55,13 @@ class StatefulWrite:
         self.is_reusable = state.is_reusable
         columns: list[Input] = [(state.inputs.source, at) for at in range(len(state.inputs.items))]
         columns += [(state.new_row, at) for at in range(width)]
-        literals, planner, zone = range(len(plan_ctx.params)), state.make_planner(), plan_ctx.settings.tzinfo
+        literals = range(len(plan_ctx.params))
+        planner = state.make_planner()
+        row_context = RowContext.from_plan(plan_ctx, is_final=True)
 
         def compile_value(value: Expr) -> RowProgram:
             try:
-                return compile_function(value, literals, columns, planner, zone, state.fallbacks)
+                return compile_function(value, literals, columns, planner, row_context, state.fallbacks)
             except NeedsDuckDB:
                 raise refuse_form() from None
 

@@ -19,7 +19,7 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.bind.written_columns import bind_assigned_column, list_matches
-from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
@@ -29,6 +29,7 @@ from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.joins import list_tables
+from aurora_mysql.sql.parse.meta_keys import IGNORES, VIEW_CHECKS
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.locks import Lock, LockRules
@@ -253,7 +254,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
         target.assignments.append(assignment)
         target.assigned.add(assignment.position)
     view_checks = []
-    for view, condition in ast.meta.get("view_checks", ()):
+    for view, condition in VIEW_CHECKS.get(ast, ()):
         view_checks.append((view, len(extras)))
         extras.append(earlier.substitute_new_values(condition))
     plan_ctx.stores_values = True
@@ -268,7 +269,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     if joins:
         check_safe_join(ast, rows)
     query = compile_target_rows(rows, locks=LockRules(shared, shared, {name.lower(): written for name in targets}))
-    width, ignore = max(len(one.table.columns) for one in query.targets), bool(ast.meta.get("ignore"))
+    width, ignore = max(len(one.table.columns) for one in query.targets), bool(IGNORES.get(ast))
     stateful = None if state is None else StatefulWrite(state, query, width, plan_ctx)
     starts, writes = {one.alias.lower(): one.start for one in query.targets}, dict[str, WritePlan]()
     for alias, target in targets.items():

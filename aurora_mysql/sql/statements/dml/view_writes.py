@@ -12,17 +12,12 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.errors import ER, mysql_error, unsupported
-from aurora_mysql.sql.bind.write_names import (
-    Names,
-    Reference,
-    RelationColumn,
-    find_values_argument,
-    qualify,
-    substitute,
-)
+from aurora_mysql.sql.bind.write_names import Names, Reference, find_values_argument, qualify, substitute
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.parse.joins import find_outer_join, list_joins
+from aurora_mysql.sql.parse.meta_keys import REPLACES, ROW_ALIAS, ROW_COLUMNS, VIEW_CHECKS
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
 from aurora_mysql.sql.statements.dml.on_duplicate import add_row_alias, add_source_tables
@@ -102,7 +97,7 @@ def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:
 
 
 def _list_aliases(tree: exp.Expression) -> set[str]:
-    return {node.alias_or_name.lower() for node in iter_table_nodes(tree)} | {tree.meta.get("row_alias", "").lower()}
+    return {node.alias_or_name.lower() for node in iter_table_nodes(tree)} | {ROW_ALIAS.get(tree, "").lower()}
 
 
 def _find_written_table(flat: FlattenedView, assigned: list[exp.Column]) -> exp.Table:
@@ -157,7 +152,7 @@ def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flatten
 def _check_join_insert(tree: exp.Expression, flat: FlattenedView) -> None:
     if not isinstance(tree.this, exp.Schema):
         raise mysql_error(ER.VIEW_NO_INSERT_FIELD_LIST, flat.name)
-    if tree.meta.get("replace"):
+    if REPLACES.get(tree):
         raise mysql_error(ER.VIEW_DELETE_MERGE_VIEW, flat.name)
     if any(owner.check_option != "NONE" for owner, _ in flat.checks):
         raise unsupported("INSERT into a view that joins WITH CHECK OPTION")
@@ -165,7 +160,7 @@ def _check_join_insert(tree: exp.Expression, flat: FlattenedView) -> None:
 
 def _bind_on_duplicate(tree: exp.Expression, names: Names, flat: FlattenedView, inserted: list[str]) -> list[Reference]:
     """Rewrite the assigned columns and those of VALUES(), and return the other references."""
-    tree.meta["row_columns"] = tree.meta.get("row_columns") or inserted
+    ROW_COLUMNS.set(tree, ROW_COLUMNS.get(tree) or inserted)
     add_row_alias(names, tree, inserted)
     add_source_tables(names, tree)
     references = []
@@ -240,7 +235,7 @@ def _prepare_join_update(tree: exp.Expression, flat: FlattenedView, items: list[
         raise mysql_error(ER.WRONG_USAGE, "UPDATE", "ORDER BY" if tree.args.get("order") else "LIMIT")
     _find_written_table(flat, [flat.get_assignable(item.this.name) for item in items])
     checks = [(f"{view.database}.{view.name}", condition) for view, condition in flat.checks]
-    tree.meta["view_checks"] = [*tree.meta.get("view_checks", ()), *checks]
+    VIEW_CHECKS.set(tree, [*VIEW_CHECKS.get(tree, ()), *checks])
 
 
 def _rewrite_names(

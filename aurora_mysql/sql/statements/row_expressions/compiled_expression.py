@@ -15,14 +15,15 @@ from aurora_mysql.sql.bind.clauses.from_clause import bind_stored_table
 from aurora_mysql.sql.bind.output import bind_item, describe_item
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.statement import StatementBinder
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import INSTANT, target_of
 from aurora_mysql.sql.lower.rows.attempt import compute_now
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER
@@ -85,10 +86,10 @@ def try_compile_expression(
     An expression that `is_local` to a stored program has no table, so aurora_memory_plans doesn't apply to it.
     """
     nodes = list_nodes(node)
-    literals = tuple(sorted({part.meta["param"] for part in nodes if "param" in part.meta}))
-    literals += tuple(part.meta[VARIABLE_PARAMETER][0] for part in nodes if VARIABLE_PARAMETER in part.meta)
+    literals = tuple(sorted({PARAM.read(part) for part in nodes if PARAM.is_on(part)}))
+    literals += tuple(VARIABLE_PARAMETER.read(part)[0] for part in nodes if VARIABLE_PARAMETER.is_on(part))
     has_list = any(isinstance(plan_ctx.params[at], tuple) for at in literals)
-    has_list |= any(REPETITION in part.meta for part in nodes)  # a query sorts the units once for all rows
+    has_list |= any(REPETITION.is_on(part) for part in nodes)  # a query sorts the units once for all rows
     is_allowed = is_local or plan_ctx.uses_row_store or isinstance(node, exp.Column | exp.Literal)
     is_allowed |= target_of(node) == INSTANT  # A query would get the column as a local time.
     is_allowed &= all(part.name.lower() in plan_ctx.typed_variables for part in nodes if type(part) is exp.Parameter)
@@ -106,14 +107,15 @@ def try_compile_expression(
         value = bind_item(e, describe_item("", e, merged=True))
         inputs = queries.planner.dependencies.find(value)
         columns = sorted((one for one in inputs if one[0] is relation.source), key=lambda one: one[1])
-        program = compile_function(value, literals, columns, queries.planner, plan_ctx.settings.tzinfo)
+        row_context = RowContext.from_plan(own, node_count=queries.context.node_count)
+        program = compile_function(value, literals, columns, queries.planner, row_context)
     except (MySQLError, NeedsDuckDB):
         return None
     finally:
         del plan_ctx.ctx.warnings[warning_count:]
     if not queries.context.cacheable:
         return None
-    calls = [call for call in program.calls if isinstance(call, tree.PythonFunction)]
+    calls = [call for call in program.calls if isinstance(call, PythonFunction)]
     return CompiledExpression(
         program,
         literals,

@@ -24,13 +24,15 @@ from aurora_mysql.sql.bind.output import bind_item, describe_item
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OuterReads
 from aurora_mysql.sql.bind.statement import StatementBinder
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
 from aurora_mysql.sql.parse.fingerprint import literal_key
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE
@@ -63,7 +65,7 @@ class ExecutionPrograms:
     def __init__(self, node: exp.Expression, table: Table, services: InstanceServices, *, is_shared: bool) -> None:
         self._node, self._table, self._services, self._is_shared = node, table, services, is_shared
         nodes, self._variables = list_nodes(node), _list_variables(node)
-        self._literals = [part.meta["param"] for part in nodes if "param" in part.meta]
+        self._literals = [PARAM.read(part) for part in nodes if PARAM.is_on(part)]
         names = {part.name.lower() for part in nodes if isinstance(part, exp.Column)}
         self._reads = [table.position[name] for name in names if name in table.position]
         self._programs: dict[Hashable, _Program] = {}
@@ -112,7 +114,7 @@ class ExecutionPrograms:
         if not plan_ctx.uses_row_store:
             raise NeedsDuckDB
         for part in list_nodes(node):
-            part.meta.pop("param", None)
+            PARAM.pop(part)
         select = plan_ctx.track_temporary(exp.Select(expressions=[node]))
         effects = Effects.try_find(select, plan_ctx) or Effects(plan_ctx, frozenset(), has_calls=False)
         state = begin_stateful(select, select, effects, _plan_subquery)
@@ -135,8 +137,8 @@ class ExecutionPrograms:
         scope.add(plan_ctx.track_temporary(relation))
         context.tables.clear()
         e = queries.binder.bind(node, scope)
-        subqueries = [part for part in e.walk() if isinstance(part, BoundSubquery)]
-        nested = dependencies.find_all(one.query.row_form for one in subqueries)
+        subqueries = [part for part in e.walk() if isinstance(part, Subquery)]
+        nested = dependencies.find_all(one.written_query for one in subqueries)
         may_differ = VOLATILE in nested or self._may_change(context.tables, plan_ctx)
         for loader in loaders:
             loader.is_repeatable &= not may_differ
@@ -144,8 +146,9 @@ class ExecutionPrograms:
         value = bind_item(e, describe_item("", e, merged=True))
         inputs = dependencies.find(value)
         columns, has_effects = [one for one in inputs if one[0] is relation.source], STATE in inputs | nested
-        fallbacks = state.fallbacks if has_effects else None
-        program = compile_function(value, (), columns, queries.planner, plan_ctx.settings.tzinfo, fallbacks)
+        fallbacks = state.fallbacks if has_effects else ()
+        row_context = RowContext.from_plan(plan_ctx, is_final=True, node_count=context.node_count)
+        program = compile_function(value, (), columns, queries.planner, row_context, fallbacks)
         return _Program(program, [position for _, position in columns], has_effects)
 
     def _may_change(self, tables: Sequence[Table], plan_ctx: PlanContext) -> bool:
@@ -177,7 +180,8 @@ class _CachingLoader:
 
 
 def _plan_subquery(query: exp.Expression, plan_ctx: PlanContext) -> Plan:
-    query.meta[IS_INSERT_VALUE] = plan_ctx.stores_values = True
+    IS_INSERT_VALUE.set(query, True)
+    plan_ctx.stores_values = True
     return plan_select(query, plan_ctx, for_write=True)
 
 

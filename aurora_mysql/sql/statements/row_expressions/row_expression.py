@@ -20,7 +20,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_literals import to_column_literal
 from aurora_mysql.sql.bind.operations.literals import try_literal_bytes
-from aurora_mysql.sql.bound_tree.tree import FunctionSite, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, RestartInDuckDB, Run
 from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
@@ -28,6 +28,7 @@ from aurora_mysql.sql.functions.column_coercion import of_column
 from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import ResultSet, Value
@@ -129,7 +130,7 @@ class RowExpression:
     @cached_property
     def literals(self) -> frozenset[int]:
         """The parameter indexes of the expression's literals."""
-        return frozenset(inner.meta["param"] for inner in list_nodes(self.node) if "param" in inner.meta)
+        return frozenset(PARAM.read(inner) for inner in list_nodes(self.node) if PARAM.is_on(inner))
 
     @property
     def is_row_independent(self) -> bool:
@@ -202,7 +203,7 @@ class RowExpression:
         query = _build_query(node, self._table, row, ctx)
         # Literals are not parameterized: this tree is planned for one row and discarded.
         plan_ctx = replace(make_runtime_context(self._services, ctx), stores_values=True)
-        query.meta[IS_INSERT_VALUE] = True
+        IS_INSERT_VALUE.set(query, True)
         plan = plan_select(query, plan_ctx, for_write=node.find(exp.Table) is not None)
         # A stored function must not modify the table that is being written.
         ctx.call_stack.busy_tables.append((self._table.database, self._table.name))
@@ -258,7 +259,7 @@ def _try_read_literal(node: exp.Expression) -> RowFunction | None:
     """Return the function for a literal by itself, which is the most common value and needs no program."""
     if (data := try_literal_bytes(node)) is not None or isinstance(node, exp.Null):
         return lambda row, params, ctx: data
-    index = node.meta.get("param") if isinstance(node, exp.Literal) else None
+    index = PARAM.get(node) if isinstance(node, exp.Literal) else None
     return None if index is None else lambda row, params, ctx: params[index]
 
 
@@ -290,7 +291,7 @@ async def evaluate_all_in_duckdb(
 def _build_query(node: exp.Expression, table: Table, row: Sequence[Value], ctx: SessionContext) -> exp.Select:
     """Build a query that evaluates `node` over one row of `table`, with its literals inline."""
     for literal in node.walk():
-        literal.meta.pop("param", None)
+        PARAM.pop(literal)
     query = exp.Select(expressions=[exp.alias_(node, "v")])
     used = {c.name.lower() for c in node.find_all(exp.Column)}
     columns = [(c, v) for c, v in zip(table.columns, row, strict=False) if c.name.lower() in used]

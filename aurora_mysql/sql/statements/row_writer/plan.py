@@ -11,7 +11,7 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.core import _native
 from aurora_mysql.core.programs import writes
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.tree import FunctionSite, Run
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_expressions.row_expression import PYTHON_ONLY, RowExpression

@@ -24,7 +24,7 @@ from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, 
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_all_batches, read_batches
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes

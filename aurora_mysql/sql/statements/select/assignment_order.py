@@ -23,8 +23,8 @@ def mark_target_reads(query: exp.Expression) -> bool:
         if find_target_name(node) in targets[: position + starred_count] and not _is_computed_first(select, item)
     ]
     for node in reads:
-        node.meta[ASSIGNED_ITEMS] = [at for at, name in enumerate(targets) if name == find_target_name(node)]
-        node.meta[STATEFUL_READ] = True
+        ASSIGNED_ITEMS.set(node, [at for at, name in enumerate(targets) if name == find_target_name(node)])
+        STATEFUL_READ.set(node, True)
     return bool(reads)
 
 

@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.run.locking_runner import try_run_with_locks
 from aurora_mysql.sql.statements.select.locking import choose_lock_rules, lock_clause_of, mark_unlocked_tables
@@ -67,7 +68,7 @@ def try_plan_locked_page(tree: exp.Expression, plan_ctx: PlanContext) -> Plan | 
     page = _find_page(tree)
     if page is None or has_effects(tree, plan_ctx) or has_effects(page, plan_ctx) or counts_all_rows(tree):
         return None
-    tree.meta[RETURNED] = True
+    RETURNED.set(tree, True)
     locks_all = reads_lock(plan_ctx.services, plan_ctx.ctx)
     rules = replace(
         choose_lock_rules(tree, lock_clause_of(tree), locks_all=locks_all),
@@ -83,7 +84,7 @@ def try_plan_locked_page(tree: exp.Expression, plan_ctx: PlanContext) -> Plan | 
 
 def _find_page(tree: exp.Expression) -> exp.Select | None:
     clauses = {name for name, value in tree.args.items() if value}
-    if not isinstance(tree, exp.Select) or "from_" not in clauses or clauses - _OUTER_CLAUSES or tree.meta.get("into"):
+    if not isinstance(tree, exp.Select) or "from_" not in clauses or clauses - _OUTER_CLAUSES or INTO_NAMES.get(tree):
         return None
     page = tree.args["from_"].this.this
     if not isinstance(page, exp.Select) or not (page.args.get("locks") and page.args.get("limit")):

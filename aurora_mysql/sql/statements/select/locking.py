@@ -18,15 +18,16 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import select_keys
+from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
-from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
-from aurora_mysql.sql.compiler.queries import BoundStatement, compile_target_rows
+from aurora_mysql.sql.compiler.queries import BoundStatement, compile_target_rows, get_locked_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.lower.rows.attempt import Found
+from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
@@ -37,7 +38,7 @@ from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 
 #: The meta key of a query that computes one of an INSERT's values. Such a query locks rows at READ COMMITTED too.
-IS_INSERT_VALUE = "insert_value"
+IS_INSERT_VALUE = MetaKey[bool]("insert_value")
 #: A locking read gives up after this many rounds of reading and locking a table that keeps changing.
 MAX_ROUNDS = 20
 #: The number of rows locked between chances to yield to the event loop.
@@ -67,7 +68,7 @@ def lock_clause_of(ast: exp.Expression) -> LockClause | None:
 
 def choose_lock_rules(ast: exp.Expression, clause: LockClause | None, *, locks_all: bool) -> LockRules:
     """Return the locks of a query. With `locks_all`, it shares what its locking clause doesn't name."""
-    implied = Lock("S", at_read_committed=IS_INSERT_VALUE in ast.meta) if locks_all else Lock()
+    implied = Lock("S", at_read_committed=IS_INSERT_VALUE.is_on(ast)) if locks_all else Lock()
     if clause is None:
         return LockRules(implied, implied)
     on_conflict: Literal["Wait", "Fail", "Skip"] = "Skip" if clause.skip_locked else "Fail" if clause.nowait else "Wait"
@@ -78,7 +79,8 @@ def choose_lock_rules(ast: exp.Expression, clause: LockClause | None, *, locks_a
 def mark_unlocked_tables(statement: BoundStatement, rules: LockRules | None) -> BoundStatement:
     """Make the tables that a locking clause leaves out use the read view, as in InnoDB. Return `statement`."""
     if rules is not None:
-        for source, lock in rules.assign(statement.query.row_form, statement.queries.context.table_sources).items():
+        locked = get_locked_query(statement.query)
+        for source, lock in rules.assign(locked, statement.queries.context.table_sources).items():
             source.reads_view = lock.mode is None and not source.table.temporary
     return statement
 

@@ -25,7 +25,8 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_names import ColumnNames
-from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bind.output import FILLED
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
@@ -72,7 +73,7 @@ class FilledTable:
         self.columns = [(f"c{number}", kind) for number, (_, kind) in enumerate(columns, 1)]
         self.single = single
         #: The row executor may read the rows too.
-        self.has_row_form = False
+        self.is_loadable = False
         self.current_rows: list[Row] = []
 
     def __deepcopy__(self, memo: object) -> FilledTable:
@@ -84,7 +85,7 @@ class FilledTable:
 
     def make_query(self) -> exp.Select:
         query = exp.Select(expressions=[exp.Star()])
-        query.meta["filled"] = self
+        FILLED.set(query, self)
         return query
 
 
@@ -183,8 +184,8 @@ def materialize(select: exp.Select, plan_ctx: PlanContext, planner: Planner) -> 
         query.set("with_", with_)
     outputs = describe_query(plan_ctx.track_temporary(query.copy()), plan_ctx)
     table = MaterializedSubquery(planner(query, plan_ctx), outputs, single=select.args.get("from_") is None)
-    table.has_row_form = bool(impure_functions([select], plan_ctx))
-    select.meta["filled"] = table
+    table.is_loadable = bool(impure_functions([select], plan_ctx))
+    FILLED.set(select, table)
     return table
 
 
@@ -215,7 +216,7 @@ def _selects_in_order(tree: exp.Expression) -> list[exp.Select]:
     while stack:
         node = stack.pop()
         if isinstance(node, exp.Select):
-            if "filled" in node.meta:
+            if FILLED.is_on(node):
                 continue
             selects.append(node)
         stack += sorted(node.iter_expressions(), key=rank)

@@ -17,6 +17,7 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.joins import list_joins
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.plan.locks import Lock, LockRules
@@ -54,7 +55,7 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
     """Plan a SELECT, set operation, VALUES or TABLE statement.
 
     `for_write` marks the query of INSERT ... SELECT, which takes shared locks at isolation levels that lock ranges.
-    ``INTO @a, @b`` is read from ``ast.meta["into"]``.
+    ``INTO @a, @b`` is read from `INTO_NAMES`.
 
     Raises:
         MySQLError: as :func:`aurora_mysql.sql.compiler.queries.bind_statement`.
@@ -72,7 +73,7 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
     if mark_target_reads(ast):
         effects = effects or Effects.for_marks(plan_ctx)
     if effects is not None and isinstance(select, exp.Select):
-        select.meta["into"] = take_into_names(ast)
+        INTO_NAMES.set(select, take_into_names(ast))
         return plan_stateful(select, effects, partial(_plan, select, plan_ctx, for_write=for_write), planner)
     return _plan(ast, plan_ctx, None, for_write=for_write)
 
@@ -98,7 +99,9 @@ def _find_lock_rules(
         and plan_ctx.engine.is_writer
         and not for_write
     ):
-        ast.meta[IS_INSERT_VALUE] = for_write = True  # InnoDB locks for SET, DO and IF as for an INSERT's values.
+        # InnoDB locks for SET, DO and IF as for an INSERT's values.
+        IS_INSERT_VALUE.set(ast, True)
+        for_write = True
     # In the programs that a write runs, InnoDB locks for SET, IF and RETURN, but not for SELECT ... INTO or cursors.
     locks_all = (
         for_write
@@ -115,7 +118,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     if count_all := counts_all_rows(ast):
         ast = unwrap(ast)  # The LIMIT inside bare parentheses is the outermost one.
     if into:
-        ast.meta[EXACT] = True
+        EXACT.set(ast, True)
     rules = _find_lock_rules(ast, clause, plan_ctx, for_write=for_write)
     clause_rules = None if clause is None else rules
     if rules is None and reads_no_rows(ast, plan_ctx):
@@ -123,7 +126,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     latest = rules is not None
     is_plain = clause is None and not into and not latest and state is None
     if count_all and is_plain:
-        ast.meta[COUNTED_LIMITS] = {name: ast.args.get(name) for name in ("limit", "offset")}
+        COUNTED_LIMITS.set(ast, {name: ast.args.get(name) for name in ("limit", "offset")})
     locks, locked, hidden, locked_keys, limits_locks = None, None, 0, list[LockedKeys](), True
     skipping = False
     if clause is not None and clause.skip_locked and isinstance(ast, exp.Select):

@@ -8,6 +8,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, PARAM
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
 from aurora_mysql.sql.type_rules.result_coercion import to_user_variables
 
@@ -40,7 +41,7 @@ def store_into(
 
 def take_into_names(ast: exp.Expression) -> list[str]:
     """Remove ``INTO @a, @b`` from the query, and return the names."""
-    names = list(ast.meta.pop("into", None) or [])
+    names = list(INTO_NAMES.pop(ast) or [])
     into = ast.args.get("into")
     if into is None:
         return names
@@ -59,7 +60,7 @@ def read_count(clause: exp.Expression | None) -> Callable[[Sequence[Value]], int
     value = clause.args.get("expression")
     if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdigit():
         raise mysql_error(ER.PARSE_ERROR, "LIMIT", 1)
-    index, number = value.meta.get("param"), int(value.this)
+    index, number = PARAM.get(value), int(value.this)
     return (lambda params: number) if index is None else (lambda params: int(params[index]))
 
 

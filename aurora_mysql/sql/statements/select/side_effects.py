@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from sqlglot import exp
 
 from aurora_mysql.catalog.stored_programs import Routine
+from aurora_mysql.sql.bind.output import FILLED
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, STATEFUL_CALL, STATEFUL_READ
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
@@ -24,7 +25,7 @@ def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
     stack = [node]
     while stack:
         part = stack.pop()
-        if not (isinstance(part, exp.Select) and "filled" in part.meta):
+        if not (isinstance(part, exp.Select) and FILLED.is_on(part)):
             yield part
             if type(part) is not exp.Column:
                 stack += part.iter_expressions()
@@ -161,7 +162,7 @@ class Effects:
         if not has_effects(statement, plan_ctx):
             return None
         for call in _list_calls([statement], plan_ctx):
-            call.meta.pop(STATEFUL_CALL, None)  # a subquery that runs by itself has the marks of its statement
+            STATEFUL_CALL.pop(call)  # a subquery that runs by itself has the marks of its statement
         variables = assigned_names(statement)
         parts = [*statement.expressions, *(statement.args.get("windows") or ())]
         tests = _list_row_tests(statement, plan_ctx)
@@ -180,7 +181,7 @@ class Effects:
             return None
         parts += [one for one in statement.iter_expressions() if one.arg_key in ("group", "having", "order")]
         for call in _list_calls(parts, plan_ctx) if functions else ():
-            call.meta[STATEFUL_CALL] = True
+            STATEFUL_CALL.set(call, True)
         plan_ctx.assigned_variables |= variables | shared
         return Effects(plan_ctx, frozenset(variables | shared), bool(functions), stores_id)
 
@@ -192,8 +193,8 @@ class Effects:
     def is_stateful_condition(self, node: exp.Expression) -> bool:
         """Return True if `node` depends on a variable that changes or has a marked call."""
         return any(
-            (isinstance(part, exp.Parameter) and (part.name.lower() in self.variables or STATEFUL_READ in part.meta))
-            or (isinstance(part, exp.Column) and READS_NEW_VALUE in part.meta)
-            or (isinstance(part, exp.Anonymous) and STATEFUL_CALL in part.meta)
+            (isinstance(part, exp.Parameter) and (part.name.lower() in self.variables or STATEFUL_READ.is_on(part)))
+            or (isinstance(part, exp.Column) and READS_NEW_VALUE.is_on(part))
+            or (isinstance(part, exp.Anonymous) and STATEFUL_CALL.is_on(part))
             for part in pending_nodes(node)
         )

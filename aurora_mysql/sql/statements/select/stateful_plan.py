@@ -16,13 +16,15 @@ from aurora_mysql.engine.transaction.write_input import collect_rows, read_batch
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.output import EXACT
-from aurora_mysql.sql.bind.row_forms.single_node import describe_supplied
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, OuterReads, StatefulStatement, refuse_form
-from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import PythonCall, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.calls import PythonCall
+from aurora_mysql.sql.bound_tree.expressions import describe_supplied
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
+from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import is_aggregate
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
@@ -168,7 +170,7 @@ class _Subquery:
         for part, copy in zip(list_nodes(query), list_nodes(self._tree), strict=True):
             if id(part) in described:
                 copy.replace(placeholder := exp.Placeholder())
-                placeholder.meta[OUTER_VALUE] = described[id(part)]
+                OUTER_VALUE.set(placeholder, described[id(part)])
         if isinstance(query, exp.Select) and (with_ := list_visible_ctes(query)) is not None:
             if isinstance(self._tree, exp.Select) and (own := self._tree.ctes):
                 # Only these copies of its own CTEs have the placeholders.
@@ -243,7 +245,7 @@ def plan_stateful(
         MySQLError: as for any query; 1235 for an assignment in an outer join's condition or in a recursive query.
     """
     plan_ctx, into = effects.plan_ctx, take_into_names(select)
-    select.meta[EXACT] = bool(into or select.meta.get(EXACT))
+    EXACT.set(select, bool(into or EXACT.get(select)))
     state = begin_stateful(select, select, effects, planner)
     counts_rows = bool(state.conditions) or _may_drop_or_move_rows(select, effects)
     counts_all = counts_rows and counts_all_rows(select)
@@ -259,10 +261,9 @@ def plan_stateful(
         # A subquery may name an item, which must then remain an item to be computed only once.
         named = rest.items if any(item.find(exp.Query) for item in select.expressions) else ()
         rest = replace(rest, items=(*named, PythonCall(types.NULL, rest.items, function=function, is_stateful=True)))
+    row_context = RowContext.from_plan(plan_ctx, is_final=True)
     try:
-        program = compile_query(
-            rest, state.make_planner(), len(plan_ctx.params), plan_ctx.settings.tzinfo, state.fallbacks
-        )
+        program = compile_query(rest, state.make_planner(), len(plan_ctx.params), row_context, state.fallbacks)
     except NeedsDuckDB:
         raise refuse_form() from None
     runs_queries = any(isinstance(call, PythonFunction) and call.runs_query for call in program.calls)

@@ -16,6 +16,7 @@ from aurora_mysql.sql.parse.ddl.stored_expressions import (
     parenthesize,
     unquote_keywords,
 )
+from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
 from aurora_mysql.sql.parse.grammar.operators import NODES, NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.grammar.statements import check_expression
@@ -239,7 +240,7 @@ def _cast(p: Printer, node: exp.Cast) -> str:
     kind = str(to.this.value if hasattr(to.this, "value") else to.this)
     sizes = ",".join(p.expr(x.this) for x in to.expressions)
     size = f"({sizes})" if sizes else ""
-    if node.meta.get("typed_literal"):
+    if TYPED_LITERAL.get(node):
         return f"{'TIMESTAMP' if kind == 'TIMESTAMPTZ' else kind}{_bare(p, node.this)}"
     if kind == "CHARACTER_SET":
         charset = str(to.args["kind"].this).lower()
@@ -328,7 +329,7 @@ def _json_value(p: Printer, document: exp.Expression, path: exp.Expression, *cla
             # A default must be a literal, so a negative number has no parentheses.
             default = f"-{p.expr(action.this)}" if isinstance(action, exp.Neg) else p.expr(action)
             text += f" default {default} on {event}"
-        elif WRITTEN in action.meta:
+        elif WRITTEN.is_on(action):
             text += f" null on {event}"
     return text + ")"
 

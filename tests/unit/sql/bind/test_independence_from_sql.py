@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.bind import expressions
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.functions.calls import IMPLICIT_SQL, lowers_call
+from aurora_mysql.sql.lower.rows import rules
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import with_session
 
@@ -44,12 +44,13 @@ def test_respelled_sql_sends_no_call_to_duckdb(tmp_path, monkeypatch, respell, c
 
     async def work(schema):
         respell(monkeypatch)
-        monkeypatch.setattr(expressions, "compute_in_duckdb", lambda _, e, **__: nodes_for_duckdb.append(e))
+        make_call = rules.make_duckdb_call
+        monkeypatch.setattr(rules, "make_duckdb_call", lambda e: nodes_for_duckdb.append(e) or make_call(e))
         session = QuerySession(schema)
         session.ctx.user_variables["number"] = 1
         session.plan(f"SELECT {call}")
         assert nodes_for_duckdb == []
-        session.plan("SELECT CAST(1 AS BINARY(5000))")  # the control: this call has no form for the row executor
+        session.plan("SELECT CAST(1 AS BINARY(5000))")  # the control: the row executor has no rule for this call
         assert len(nodes_for_duckdb) == 1
 
     with_session(tmp_path, work)

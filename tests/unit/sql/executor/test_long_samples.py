@@ -9,7 +9,7 @@ from decimal import Decimal
 import pymysql
 import pytest
 
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.executor import long_statements, planning
 from aurora_mysql.sql.run.row_runner import RowRun
 from tests.support.local_server import query

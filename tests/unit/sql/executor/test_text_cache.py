@@ -12,6 +12,7 @@ from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, cut, nulls_of
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.parse.text_patterns import has_same_literals
 from aurora_mysql.sql.parse.tokens.statement import split
@@ -62,7 +63,7 @@ def test_bound_decimal_without_fraction_stays_decimal() -> None:
     statement = split("SELECT a + ? FROM t")[0]
     bound = bind(statement, [Decimal(5)])
     tree, _ = parse_fingerprint(parameterize(bound), bound.text)
-    (literal,) = [node for node in tree.walk() if node.meta.get("param") == 0]
+    (literal,) = [node for node in tree.walk() if PARAM.get(node) == 0]
     assert literal.this == "5."
 
 

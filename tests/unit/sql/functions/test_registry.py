@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from aurora_mysql.errors import MySQLError, StalePlanError
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.registry import Function, Volatility
 from aurora_mysql.sql.lower.duckdb.functions.calls import lowers_call

@@ -11,6 +11,7 @@ from sqlglot import exp
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, PARAM
 from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.parse.tokens.statement import split
 
@@ -57,7 +58,7 @@ def test_cells_of_a_row_are_parameters() -> None:
     shape = parameterize(statement)
     assert (shape.has_cells, shape.params) == (True, [-2, None])
     tree, fixed = parse_fingerprint(shape, statement.text)
-    literals = [node.meta["param"] for node in tree.find_all(exp.Literal)]
+    literals = [PARAM.read(node) for node in tree.find_all(exp.Literal)]
     assert literals == [0, 1] and not fixed
 
 
@@ -75,7 +76,7 @@ def test_literal_nodes_record_their_parameter(sql: str, fixed: set[int]) -> None
     tree, found = parse_fingerprint(shape, statement.text)
     assert found == fixed
     for node in tree.find_all(exp.Literal):
-        assert node.this == str(shape.params[node.meta["param"]])
+        assert node.this == str(shape.params[PARAM.read(node)])
 
 
 def test_split_separates_statements_and_rejects_unterminated_text() -> None:
@@ -99,7 +100,7 @@ def test_bound_values_become_literals() -> None:
 def test_select_into_clause_is_extracted() -> None:
     statement = split("SELECT a, b FROM t INTO @x, @Y")[0]
     tree, _ = parse_fingerprint(parameterize(statement), statement.text)
-    assert tree.meta["into"] == ["x", "y"]
+    assert INTO_NAMES.read(tree) == ["x", "y"]
 
 
 @pytest.mark.parametrize("sql", ["SELECT FROM WHERE", "SELECT 1 +", "UPDATE t SET", "DELETE t t t t FROM"])

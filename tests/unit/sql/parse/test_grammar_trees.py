@@ -12,6 +12,7 @@ from sqlglot import exp, parse_one
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.grammar.statements import build_tree, check_text, make_cursor
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, PARAM
 from aurora_mysql.sql.parse.parser import ParsedFingerprint, parse_fingerprint, parse_one_mysql
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.parse.trees import link_tree
@@ -99,7 +100,7 @@ def test_mutated_statements_have_linked_trees_or_syntax_errors() -> None:
 
 def test_only_literals_that_shape_the_tree_are_pinned() -> None:
     tree, pinned = parse("SELECT CAST(7 AS CHAR(2)) 'a', d + INTERVAL -3 DAY FROM t WHERE b = 'x'")
-    texts = {node.meta["param"]: node.this for node in tree.walk() if "param" in node.meta}
+    texts = {PARAM.read(node): node.this for node in tree.walk() if PARAM.is_on(node)}
     assert (texts, pinned) == ({0: "7", 1: "2", 2: "a", 3: "3", 4: "x"}, {1, 2})
 
 
@@ -138,7 +139,7 @@ def test_stored_text_may_have_syntax_that_clients_may_not_send(stored: str, stan
 
 def test_into_lists_its_variables_in_the_root() -> None:
     tree, _ = parse("SELECT 1, 2, 3 FROM t INTO @A, @`b c`, @'d'")
-    assert (tree.meta["into"], tree.find(exp.Into)) == (["a", "b c", "d"], None)
+    assert (INTO_NAMES.read(tree), tree.find(exp.Into)) == (["a", "b c", "d"], None)
 
 
 @pytest.mark.parametrize(

@@ -6,25 +6,18 @@ from aurora_mysql.sql.functions.scalar.control_flow import measure_datetime_lite
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.branches import convert_branches
 from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.conversions import convert_literal
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string, zero_literal
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
-from aurora_mysql.sql.lower.duckdb.operators import compare, convert_literal
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
 
 
 @lowers_call("name_const")
 def _lower_name_const(call: SqlCall) -> str | TypedSql:
     value = call.args[1]
     return value.sql if value.is_literal else value  # Only the call's own node tells whether the literal is pinned.
-
-
-@lowers_call("nullif")
-def _lower_nullif(call: SqlCall) -> str:
-    value, other = call.args
-    result = f"CAST({value.sql} AS BIGINT)" if value.type.kind == "bool" else value.sql
-    return f"CASE WHEN {compare(call.builder, '=', value, other)} THEN NULL ELSE {result} END"
 
 
 @lowers_call("greatest", "least")
@@ -45,7 +38,7 @@ def _lower_extreme(call: SqlCall) -> str:
     return f"{unless_null} {_extreme_date_sql(call, as_strings)} END" if call.node.is_date_string else as_strings
 
 
-def _choose_date(name: str, dates: list[str], kind: str) -> str:
+def _choose_date(name: str, dates: list[str], kind: TypeKind) -> str:
     """Choose among dates that may have a zero month or day, which DuckDB sorts after all others. Infinity is least."""
     key = f"CASE WHEN isfinite(date_) THEN {zero_dates.sort_key('date_', kind)} ELSE -1 END"
     keyed = f"list_transform([{', '.join(dates)}], lambda date_: {{k: {key}, v: date_}})"

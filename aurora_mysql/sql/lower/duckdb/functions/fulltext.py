@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.duckdb_schema import quote
-from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
+from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
 from aurora_mysql.sql.lower.duckdb.expression import as_string, text_literal
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.bound_tree.operators import BoundStoredCall
+from aurora_mysql.sql.bound_tree.calls import BoundStoredCall
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.scalar.information import SESSION_CALLS, store_insert_id
 from aurora_mysql.sql.lower.duckdb.casts import cast_to

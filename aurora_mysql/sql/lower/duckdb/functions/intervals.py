@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr
 from aurora_mysql.sql.functions.scalar.intervals import DATE_UNITS, MAX_YEARS, PER_YEAR, SAFE_DATE
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.casts import cast_signed
@@ -114,7 +114,7 @@ def _interval_sql(amount: TypedSql, unit: str, *, clamp: bool) -> str:
     return f"to_{unit.lower()}s({f'TRY_CAST({count} AS INTEGER)' if unit in DATE_UNITS else count})"
 
 
-def _stays_in_range(value: BoundExpr, count: int, unit: str) -> bool:
+def _stays_in_range(value: Expr, count: int, unit: str) -> bool:
     """Return True if `value` is a date literal that can't overflow.
 
     Without the overflow check the result is a constant, with which DuckDB can skip row groups.

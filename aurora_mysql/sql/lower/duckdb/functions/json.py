@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree.expressions import BoundCast
+from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.functions.scalar.json import JSON_STRING, count_whole_digits, make_range_error
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import cast

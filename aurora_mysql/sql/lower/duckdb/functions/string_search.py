@@ -30,7 +30,7 @@ from aurora_mysql.sql.lower.duckdb.facts import SESSION
 from aurora_mysql.sql.lower.duckdb.functions.calls import COERCIONS, IMPLICIT_SQL, SqlCall, lowers_call, to_byte_text
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import combine_collations, is_binary_operation, is_ci
+from aurora_mysql.sql.type_rules.collations import combine_collations, common_collation, is_binary_operation, is_ci
 
 COERCIONS[LOCATE_START] = lambda e: evaluate_once(as_integer(e), "CASE WHEN {0} = 0 THEN -1 ELSE {0} END".format)
 
@@ -96,7 +96,8 @@ def _lower_strcmp(call: SqlCall) -> str | None:
     if any(arg.type.kind == "binary" for arg in call.args):
         return None
     first, second = (arg if arg.type.kind == "string" else TypedSql(as_string(arg), types.STRING) for arg in call.args)
-    left, right = operators.string_operands(call.builder, first, second, "<")
+    collation = common_collation(first, second, "<", call.builder.settings.collation_connection)
+    left, right = operators.string_operands(call.builder, first, second, "<", collation)
     return f"CASE WHEN {left} < {right} THEN -1 WHEN {left} > {right} THEN 1 WHEN {left} = {right} THEN 0 END"
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
-from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import check_utf8, convert_charset
@@ -57,16 +58,17 @@ def _lower_concat(call: SqlCall) -> str:
     return guarded(operands) if call.lowering.facts.may_be_long else _chain(" || ", operands)
 
 
-def _count_built_strings(args: Sequence[BoundExpr]) -> int:
+def _count_built_strings(args: Sequence[Expr]) -> int:
     """Return how many arguments have an operation that can build a long string from short arguments."""
     return sum(any(map(_builds_long_string, arg.walk())) for arg in args)
 
 
-def _builds_long_string(e: BoundExpr) -> bool:
+def _builds_long_string(e: Expr) -> bool:
     if isinstance(e, BoundCast):
         return e.type.kind == "binary" and (e.length or 0) > ORDINARY_TEXT
-    if isinstance(e, BoundSubquery):
-        return not isinstance(e.query, BoundSelect) or _count_built_strings(e.query.items) > 0
+    if isinstance(e, Subquery):
+        query = e.written_query
+        return not isinstance(query, BoundSelect) or _count_built_strings(query.items) > 0
     match e.operation:
         case "lpad" | "rpad":
             return not _is_short_padding(*e.args[1:])

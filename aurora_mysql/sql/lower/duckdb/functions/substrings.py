@@ -7,7 +7,8 @@ from functools import partial
 
 from aurora_mysql.sql.functions.scalar.numeric import read_constant_integer
 from aurora_mysql.sql.functions.scalar.substrings import MAX_POSITION
-from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb.conversions import convert_literal
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_integer,
@@ -31,8 +32,7 @@ def _lower_substring(call: SqlCall) -> str:
             partial(min, MAX_POSITION),
         )
         bounds = [
-            operators.convert_literal(call.builder, arg, clamp, "BIGINT")
-            for arg, clamp in zip(args[1:], clamps, strict=False)
+            convert_literal(call.builder, arg, clamp, "BIGINT") for arg, clamp in zip(args[1:], clamps, strict=False)
         ]
         return f"substr({', '.join([as_string(args[0]), *bounds])})"
     start, length = as_integer(args[1]), as_integer(args[2]) if len(args) > 2 else f"CAST({MAX_POSITION} AS BIGINT)"

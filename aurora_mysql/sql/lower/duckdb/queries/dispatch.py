@@ -6,16 +6,19 @@ from collections.abc import Callable
 from typing import Any
 
 from aurora_mysql.sql.bound_tree.queries import (
-    BoundQuery,
-    BoundRecursion,
     BoundSelect,
-    BoundSetOperation,
     BoundValues,
     ConvertedQuery,
     DerivedUnion,
     FilledQuery,
+    InputSelect,
+    Recursion,
+    RegisteredQuery,
+    RepeatedQuery,
+    SetOperation,
     SortedQuery,
 )
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.lower.duckdb.columns import cast_columns
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
@@ -26,11 +29,11 @@ from aurora_mysql.sql.lower.duckdb.queries.recursion import lower_recursion
 from aurora_mysql.sql.lower.duckdb.queries.select import lower_select
 
 
-def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
+def lower_query(lowering: Lowering, query: Query) -> QuerySql:
     definitions = []
     for key, cte in query.ctes:
         name = lowering.builder.alias("cte")
-        if isinstance(cte, BoundRecursion):
+        if isinstance(cte, Recursion):
             recursion, rows = lower_recursion(lowering, key, cte)
             definitions.append(recursion)
         else:
@@ -40,7 +43,7 @@ def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
         lowering.names.ctes[key] = QuerySql(name, columns, order=rows.order)
     result = _RULES[type(query)](lowering, query)
     if definitions:
-        keyword = "WITH RECURSIVE" if any(isinstance(cte, BoundRecursion) for _, cte in query.ctes) else "WITH"
+        keyword = "WITH RECURSIVE" if any(isinstance(cte, Recursion) for _, cte in query.ctes) else "WITH"
         clause = f"{keyword} {', '.join(definitions)} "
         result.sql, result.row = clause + result.sql, None
         if sort := result.optional_sort:
@@ -50,7 +53,7 @@ def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
     return result
 
 
-def _lower_filled(lowering: Lowering, query: FilledQuery) -> QuerySql:
+def _lower_filled(lowering: Lowering, query: FilledQuery | RegisteredQuery) -> QuerySql:
     # DISTINCT and set operations rely on the DuckDB collations of their columns, which Arrow doesn't carry.
     columns = [TypedSql(f"c{number}", column.type) for number, column in enumerate(query.columns, 1)]
     items = (f"CAST({e.sql} AS BIGNUM) AS {e.sql}" if e.type.kind == "wide" else e.sql for e in columns)
@@ -58,12 +61,15 @@ def _lower_filled(lowering: Lowering, query: FilledQuery) -> QuerySql:
     return cast_columns(rows, query.columns, query.columns, lowering.builder.alias("u"))
 
 
-_RULES: dict[type[BoundQuery], Callable[[Lowering, Any], QuerySql]] = {
+_RULES: dict[type[Query], Callable[[Lowering, Any], QuerySql]] = {
     BoundSelect: lower_select,
+    InputSelect: lower_select,
     SortedQuery: lower_sorted_query,
     FilledQuery: _lower_filled,
-    ConvertedQuery: lambda lowering, query: set_operations.lower_branch(lowering, query.query, query.columns),
+    RegisteredQuery: _lower_filled,
+    ConvertedQuery: lambda lowering, query: set_operations.lower_branch(lowering, query, query.columns),
+    RepeatedQuery: lambda lowering, query: lowering.lower_query(query.branch),
     BoundValues: set_operations.lower_values,
-    BoundSetOperation: set_operations.lower_set_operation,
+    SetOperation: set_operations.lower_set_operation,
     DerivedUnion: set_operations.lower_derived_union,
 }

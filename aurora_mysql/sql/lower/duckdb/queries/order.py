@@ -4,16 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.queries import (
-    BoundQuery,
-    BoundSelect,
-    SortedQuery,
-    SortKey,
-    StoredTable,
-    Ties,
-    list_tables,
-)
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Parameter, get_written
+from aurora_mysql.sql.bound_tree.groups import OrderTerm
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, InputSelect, SortedQuery, Ties
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER
+from aurora_mysql.sql.bound_tree.sources import TableSource, list_sources
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.columns import read_column
 from aurora_mysql.sql.lower.duckdb.comparison_keys import make_sort_term, needs_sort_key
@@ -30,29 +26,35 @@ from aurora_mysql.sql.type_rules.literals import limit_value
 _MAX_LIMIT = 2**62 - 1
 
 
-def lower_sort_key(lowering: Lowering, key: SortKey) -> SortTerm:
-    e = lowering.lower(key.value)
-    term = make_sort_term(e, key.descends)
-    return term if key.position is None or needs_sort_key(e) else term._replace(key=key.position + 1)
+def lower_sort_key(lowering: Lowering, term: OrderTerm) -> SortTerm:
+    e = lowering.lower(get_written(term.value))
+    if term.position is not None and not needs_sort_key(e):
+        return SortTerm(term.position + 1, term.descends, is_interval=e.type.kind == "time")
+    return make_sort_term(lowering.lower(term.key) if e.type.textual else e, term.descends)
 
 
 def lower_order(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[SortTerm]:
     """Return the terms of ORDER BY, or of the implied order."""
-    if select.has_implied_order and select.group is not None:
-        return _sort_totals(block) if select.group.rollup else []
+    if select.has_implied_order and select.groups is not None:
+        return _sort_totals(block) if select.groups.is_rollup else []
     if select.has_implied_order and block.window_order:
         return list(block.window_order)
-    return [lower_sort_key(lowering, key) for key in select.order]
+    return [lower_sort_key(lowering, key) for key in select.sort_keys]
+
+
+def plan_reads(lowering: Lowering, select: BoundSelect) -> BlockPlan:
+    return lowering.names.planner.plan(select.reads if isinstance(select, InputSelect) else select)
 
 
 def list_read_order(lowering: Lowering, select: BoundSelect) -> list[SortTerm]:
     """Return the terms that sort the rows of FROM as the access plan reads them."""
-    tables, terms = {table.relation.source: table for table in list_tables(select.sources)}, []
-    for source, position, descends in lowering.names.planner.plan(select.reads).list_natural_order():
-        if (table := tables.get(source)) is None:
+    tables = list_sources(select.sources)
+    terms = []
+    for table, position, descends in plan_reads(lowering, select).list_natural_order():
+        if table not in tables:
             break
-        relation = lowering.names.relations[table.relation]
-        if position != tree.ROW_NUMBER:
+        relation = lowering.names.relations[table]
+        if position != ROW_NUMBER:
             terms.append(make_sort_term(read_column(lowering, table.columns[position]), descends))
         elif relation.order or table.relation.is_single_row:
             terms += [term.qualify(relation.alias) for term in relation.order]
@@ -68,12 +70,12 @@ def list_ties(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[
     if select.ties is Ties.TOTALS:
         return _sort_totals(block)
     if select.ties is Ties.GROUP_KEYS:
-        return [make_sort_term(lowering.lower(e)) for e in select.group_values]
+        return [lower_sort_key(lowering, term) for term in select.order[select.sort_key_count :]]
     terms, table = list_read_order(lowering, select), select.sources
-    if select.group is None:
+    if select.groups is None:
         return terms
-    order = lowering.names.planner.plan(select.reads).list_natural_order()
-    is_plain_key = isinstance(table, StoredTable) and all(table.columns[at].type.integral for _, at, _ in order)
+    order = plan_reads(lowering, select).list_natural_order()
+    is_plain_key = isinstance(table, TableSource) and all(table.columns[at].type.integral for _, at, _ in order)
     return order_by_first_row(terms, is_plain_key=is_plain_key)
 
 
@@ -110,24 +112,24 @@ def find_optional_sort(plan: BlockPlan, unsorted_sql: str) -> OptionalSort | Non
     return OptionalSort(unsorted_sql, scanned) if scanned and len(searches) > 1 else None
 
 
-def write_count(builder: Builder, count: tree.Expr) -> str:
+def write_count(builder: Builder, count: Expr) -> str:
     """Return the number of a LIMIT or OFFSET clause."""
-    if isinstance(count, tree.Constant):
+    if isinstance(count, Constant):
         return str(count.value)
-    if isinstance(count, tree.Parameter):
+    if isinstance(count, Parameter):
         return f"CAST({builder.param(ConvertedParam(count.index, limit_value))} AS BIGINT)"
-    first, second = (write_count(builder, operand) for operand in count.operands)
+    first, second = (write_count(builder, operand) for operand in count.args)
     return f"CAST(least(CAST({first} AS HUGEINT) + {second}, {_MAX_LIMIT}) AS BIGINT)"
 
 
-def write_limit(builder: Builder, query: BoundQuery) -> str:
-    counts = {"LIMIT": query.limit, "OFFSET": query.offset}
+def write_limit(builder: Builder, query: Query) -> str:
+    counts = {} if query.counts_all_rows else {"LIMIT": query.limit, "OFFSET": query.offset}
     return "".join(f" {keyword} {write_count(builder, count)}" for keyword, count in counts.items() if count)
 
 
 def lower_sorted_query(lowering: Lowering, query: SortedQuery) -> QuerySql:
-    inner, alias = lowering.lower_query(query.table.query), lowering.builder.alias("u")
-    name_columns(lowering.names, query.table, inner, RelationSql(alias))
+    inner, alias = lowering.lower_query(query.sources.query), lowering.builder.alias("u")
+    name_columns(lowering.names, query.sources, inner, RelationSql(alias))
     terms, rows, selected = [lower_sort_key(lowering, key) for key in query.order], inner.sql, "*"
     if terms and query.keeps_order and not inner.has_level:
         rows, selected = f"SELECT *, row_number() OVER () AS nth FROM ({rows})", "* EXCLUDE (nth)"

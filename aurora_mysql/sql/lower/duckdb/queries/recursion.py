@@ -5,17 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundRecursion, CteKey, OutputColumn
+from aurora_mysql.sql.bound_tree.queries import LengthCheck, Recursion, Wrapper
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
+from aurora_mysql.sql.bound_tree.relations import CteKey
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import QuerySql
 from aurora_mysql.sql.lower.duckdb.queries.order import write_count, write_limit
 from aurora_mysql.sql.lower.duckdb.queries.set_operations import lower_branch, write_union_all
-from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS
 
 
-def lower_recursion(lowering: Lowering, key: CteKey, query: BoundRecursion) -> tuple[str, QuerySql]:
+def lower_recursion(lowering: Lowering, key: CteKey, query: Recursion) -> tuple[str, QuerySql]:
     """Return the definition of the recursion, and the query that applies UNION's collations and LIMIT to its rows."""
     builder, seed = lowering.builder, lower_branch(lowering, query.seed, query.columns)
     name, start, columns = builder.alias("cte"), seed.sql, seed.columns
@@ -35,7 +36,7 @@ def lower_recursion(lowering: Lowering, key: CteKey, query: BoundRecursion) -> t
     steps = [_lower_step(lowering, step, query.columns) for step in query.steps]
     tail = steps[0].sql if len(steps) == 1 else write_union_all(steps)
     if not has_level:
-        limit = lowering.settings.cte_max_recursion_depth
+        limit = query.max_depth
         error = f"error('AURORA:{ER.CTE_MAX_RECURSION_DEPTH}:{limit + 1}')"
         depth = f"CASE WHEN max(lvl) >= {max(limit, 1)} THEN {error} ELSE max(lvl) + 1 END"
         # After the last data, an aggregate or an outer join must not derive rows from the counting row alone.
@@ -50,11 +51,12 @@ def lower_recursion(lowering: Lowering, key: CteKey, query: BoundRecursion) -> t
     return f"{name} AS (({start}) {'UNION' if query.is_distinct else 'UNION ALL'} ({tail}))", result
 
 
-def _lower_step(lowering: Lowering, step: BoundQuery, columns: Sequence[OutputColumn]) -> QuerySql:
+def _lower_step(lowering: Lowering, step: Wrapper, columns: Sequence[OutputColumn]) -> QuerySql:
     """Limit the strings of `step` to the lengths of the non-recursive part: 1406 in strict mode, else truncation."""
-    query, items, is_strict = lower_branch(lowering, step, columns), [], lowering.settings.strict
-    for e, column in zip(query.columns, columns, strict=True):
-        if (max_chars := column.max_chars()) < UNBOUNDED_CHARS:
+    query, items, is_strict = lower_branch(lowering, step.sources.query, columns), [], lowering.settings.strict
+    for e, column, item in zip(query.columns, columns, step.items, strict=True):
+        if isinstance(item, LengthCheck):
+            max_chars = item.max_chars
             longer = (
                 error_expression(mysql_error(ER.DATA_TOO_LONG, column.name, 1))
                 if is_strict

@@ -11,10 +11,11 @@ from functools import partial
 
 from aurora_mysql.errors import ER, unsupported
 from aurora_mysql.sql.bound_tree.analysis import has_random_sequence, has_subquery, is_random, list_conjuncts
-from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
-from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupKey
-from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
-from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
+from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupKey, OrderTerm
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCast
+from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.bound_tree.sources import TableSource, list_sources
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     group_key,
@@ -34,6 +35,7 @@ from aurora_mysql.sql.lower.duckdb.queries.order import (
     list_ties,
     lower_order,
     lower_sort_key,
+    plan_reads,
     write_count,
     write_keyed_query,
     write_limit,
@@ -50,12 +52,12 @@ _ROW_READERS = BoundAggregate, BoundWindow, GroupKey
 
 def lower_select(lowering: Lowering, select: BoundSelect) -> QuerySql:
     block = BlockSql(partial(list_read_order, lowering, select), partial(list_row_keys, lowering.names, select.sources))
-    lowering.names.blocks[select.reads.block] = block
-    lowering.names.open_blocks.append(select.reads.block)
+    lowering.names.blocks[select.block] = block
+    lowering.names.open_blocks.append(select.block)
     try:
         with lowering.builder.numbering_rows("0"):
             writer = _SelectWriter(lowering, select, block)
-            return writer.write_distinct() if select.is_distinct else writer.write_all()
+            return writer.write_distinct() if select.distinct else writer.write_all()
     finally:
         del lowering.names.blocks[lowering.names.open_blocks.pop()]  # its callbacks would form a reference cycle
 
@@ -64,12 +66,12 @@ def _write_row_number(terms: Sequence[SortTerm]) -> str:
     return f"row_number() OVER ({write_order_by(terms).lstrip()}) - 1"
 
 
-def _writes_aggregate(e: BoundExpr, select: BoundSelect) -> bool:
+def _writes_aggregate(e: Expr, select: BoundSelect) -> bool:
     """Return True if the SQL of `e` surely has an aggregate of `select`. CHARSET() and others omit their arguments."""
     if isinstance(e, BoundAggregate):
-        return e.block is select.reads.block
+        return e.block is select.block
     writes_args = isinstance(e, BoundArithmetic | BoundCast) or e.operation in ("coalesce", "ifnull")
-    return writes_args and e.type.kind != "null" and any(_writes_aggregate(arg, select) for arg in e.args)
+    return writes_args and e.type.kind != "null" and any(_writes_aggregate(arg, select) for arg in e.operands)
 
 
 class _SelectWriter:
@@ -79,16 +81,16 @@ class _SelectWriter:
         self._lowering, self._select, self._block = lowering, select, block
         self._from, self._where = lower_sources(lowering, select.sources), list[str]()
         self._lower_where()
-        later = [*select.items, *select.having, *(key.value for key in select.order)]
-        draws = list(filter(has_random_sequence, [*later, *(select.group.keys if select.group else ())]))
+        later = [*select.written_items, *select.having, *(key.value for key in select.sort_keys)]
+        draws = list(filter(has_random_sequence, [*later, *(select.groups.values if select.groups else ())]))
         if any(isinstance(e, _ROW_READERS) and has_random_sequence(e) for root in draws for e in root.walk()):
             self._number_rows()
-        self._group_by = "" if select.group is None else lower_group_by(lowering, select.reads.block, select.group)
-        if draws and self._from and (select.group or block.row_number == "0" or self._where):
+        self._group_by = "" if select.groups is None else lower_group_by(lowering, select.block, select.groups)
+        if draws and self._from and (select.groups or block.row_number == "0" or self._where):
             lowering.builder.row_number = _write_row_number(block.list_window_input_order())
-        self._values = list(map(lowering.lower, select.items))
+        self._values = list(map(lowering.lower, select.written_items))
         self._items, self._columns = self._convert_items()
-        if select.group is not None and not any(_writes_aggregate(e, select) for e in select.items):
+        if select.groups is not None and not any(_writes_aggregate(e, select) for e in select.written_items):
             self._group_by = self._group_by or " GROUP BY ()"
         self._having, self._qualify = self._lower_having()
         self._level = self._list_level_items()
@@ -117,7 +119,7 @@ class _SelectWriter:
         lowering, alias = self._lowering, self._lowering.builder.alias("n")
         rows = f"FROM {self._from} WHERE {' AND '.join(self._where) or 'TRUE'}"
         number = f"{_write_row_number(self._block.list_read_order())} AS nth"
-        self._from, self._where = stage_rows(lowering, list_tables(self._select.sources), rows, alias, number), []
+        self._from, self._where = stage_rows(lowering, list_sources(self._select.sources), rows, alias, number), []
         lowering.builder.row_number = self._block.row_number = f"{alias}.nth"
 
     def _lower_having(self) -> tuple[list[str], list[str]]:
@@ -125,14 +127,14 @@ class _SelectWriter:
         lowering, select = self._lowering, self._select
         if not any(map(has_random_sequence, select.having)):
             return list(map(lowering.lower_condition, select.having)), []
-        if select.reads.windows:
+        if select.windows:
             raise unsupported("RAND(seed) in HAVING together with window functions")
         # DuckDB requires a window in QUALIFY, and the numbers of RAND(seed) within an aggregate aren't one.
         return [], [*map(lowering.lower_condition, select.having), "row_number() OVER () > 0"]
 
     def _convert_items(self) -> tuple[list[str], list[TypedSql]]:
         select, builder, items, columns = self._select, self._lowering.builder, [], []
-        if select.is_compared and select.group is not None and not select.group.keys:
+        if select.is_compared and select.groups is not None and not select.groups.keys:
             self._values = list(map(builder.comparison_operand, self._values))
         for number, (value, column) in enumerate(zip(self._values, select.columns, strict=True), 1):
             e = convert_item(value, column.type)
@@ -142,8 +144,8 @@ class _SelectWriter:
 
     def _list_level_items(self) -> list[str]:
         """Return the item that counts the depth, if the query is a step of a recursion."""
-        for table in list_tables(self._select.sources):
-            if (relation := self._lowering.names.relations[table.relation]).has_level:
+        for table in list_sources(self._select.sources):
+            if (relation := self._lowering.names.relations[table]).has_level:
                 level, limit = f"{relation.alias}.lvl", self._lowering.settings.cte_max_recursion_depth
                 error = f"error('AURORA:{ER.CTE_MAX_RECURSION_DEPTH}:{limit + 1}')"
                 failed = f"CASE WHEN {level} >= {limit} THEN {error} ELSE 0 END"
@@ -155,12 +157,12 @@ class _SelectWriter:
 
     def _write_clauses(self) -> str:
         """Return the clauses from FROM to HAVING."""
-        group, local_row = self._select.group, self._block.local_row
+        group, local_row = self._select.groups, self._block.local_row
         local_table = local_row and f"(SELECT TRUE AS present) AS {local_row}"
         sources = ", ".join(filter(None, (self._from, local_table, *self._block.laterals)))
         where = " AND ".join(self._where if group else [*self._where, *self._having])
         having = " AND ".join(self._having if group else ())
-        if group is not None and group.rollup:  # an empty input has no total row
+        if group is not None and group.is_rollup:  # an empty input has no total row
             having = f"({having or 'TRUE'}) AND count(*) > 0"
         parts = (" FROM ", sources), (" WHERE ", where), ("", self._group_by), (" HAVING ", having)
         return "".join(keyword + sql for keyword, sql in (*parts, (" QUALIFY ", " AND ".join(self._qualify))) if sql)
@@ -176,20 +178,20 @@ class _SelectWriter:
         sort_keys, exported = export_order((terms or ties) if select.is_derived else ())
         items, clauses = self._write_items(*sort_keys), self._write_clauses()
         limit = write_limit(lowering.builder, select)
-        if select.is_derived and not select.is_independent and select.group and not select.group.keys:
+        if select.is_derived and not select.is_independent and select.groups and not select.groups.keys:
             limit = limit or " OFFSET 0"  # Otherwise DuckDB fails on a correlated COUNT that a grouped reader ignores.
         query = QuerySql(f"SELECT {items}{clauses}", self._columns, bool(self._level), order=exported)
-        if select.is_single_row and select.is_independent and not (clauses or limit or select.group or terms):
+        if select.is_single_row and select.is_independent and not (clauses or limit or select.groups or terms):
             query.row = self._items
         if terms and (rows := self._try_sort_before_projection(clauses, terms)):
             query.sql = f"SELECT {items} FROM {rows}{limit}"
         elif terms and not sort_keys and (page := self._try_qualify_page(terms)):
             query.sql += page + write_order_by(terms)
         else:
-            if terms and select.is_top and not (explicit or select.group or select.reads.limit or limit):
-                query.optional_sort = find_optional_sort(lowering.names.planner.plan(select.reads), query.sql)
+            if terms and select.is_top and not (explicit or select.groups or select.limit or limit):
+                query.optional_sort = find_optional_sort(plan_reads(lowering, select), query.sql)
             has_strings = select.is_top and any(e.type.textual for e in self._columns)
-            if terms and has_strings and not (limit or select.group or select.reads.windows):
+            if terms and has_strings and not (limit or select.groups or select.windows):
                 query.keyed_sql = write_keyed_query(self._columns, items, clauses, terms)
             query.sql += write_order_by(terms) + limit
         return query
@@ -214,33 +216,34 @@ class _SelectWriter:
         if (
             len(self._items) <= _MAX_SORTED_COLUMNS
             or not select.is_top
-            or select.group
-            or not isinstance(table, StoredTable)
+            or select.groups
+            or not isinstance(table, TableSource)
         ):
             return ""
-        if any(isinstance(part, (BoundWindow, *SUBQUERY_NODES)) for e in select.items for part in e.walk()):
+        if any(isinstance(part, (BoundWindow, *SUBQUERY_NODES)) for e in select.written_items for part in e.walk()):
             return ""
-        if any(isinstance(term.key, int) and select.items[term.key - 1].origin is None for term in terms):
+        if any(isinstance(term.key, int) and get_written(select.items[term.key - 1]).origin is None for term in terms):
             return ""
         order_by = write_order_by([term.inline(self._items) for term in terms])
-        return f"(SELECT *{clauses}{order_by}) AS {self._lowering.names.relations[table.relation].alias}"
+        return f"(SELECT *{clauses}{order_by}) AS {self._lowering.names.relations[table].alias}"
 
     def _try_qualify_page(self, terms: Sequence[SortTerm]) -> str:
         """Return a clause that applies LIMIT before the subqueries of the select list run, which may fail."""
         select, builder = self._select, self._lowering.builder
-        if select.limit is None or not select.is_independent or not any(map(has_subquery, select.items)):
+        limit = select.stopping_limit
+        if limit is None or not select.is_independent or not any(map(has_subquery, select.written_items)):
             return ""
-        keys = [*(key.value for key in select.order), *(select.group.keys if select.group else ())]
-        if select.reads.windows or self._qualify or any(has_subquery(e) or is_random(e) for e in keys):
+        keys = [*(key.value for key in select.sort_keys), *(select.groups.values if select.groups else ())]
+        if select.windows or self._qualify or any(has_subquery(e) or is_random(e) for e in keys):
             return ""
         place = f"row_number() OVER ({write_order_by([term.inline(self._items) for term in terms]).lstrip()})"
         skipped = 0 if select.offset is None else write_count(builder, select.offset)
-        return f" QUALIFY {place} - {skipped} BETWEEN 1 AND {write_count(builder, select.limit)}"
+        return f" QUALIFY {place} - {skipped} BETWEEN 1 AND {write_count(builder, limit)}"
 
     def write_distinct(self) -> QuerySql:
         """Write a query with DISTINCT, whose sort keys are over the rows that remain."""
         select, hidden = self._select, self._hidden
-        terms = list(map(self._lower_distinct_key, select.order))
+        terms = list(map(self._lower_distinct_key, select.sort_keys))
         ties = list_ties(self._lowering, select, self._block)
         terms += map(self._hide, ties)
         sort_keys, exported = export_order(terms if select.is_derived else ())
@@ -251,7 +254,7 @@ class _SelectWriter:
             # Deduplicate on the selected items, and sort each result row by the hidden keys of one source row.
             if ties:
                 first = [SortTerm(f"o{number}", term.descends) for number, term in enumerate(hidden, 1)]
-                sql += write_order_by(first if select.group or select.reads.windows else first[-len(ties) :])
+                sql += write_order_by(first if select.groups or select.windows else first[-len(ties) :])
             visible = [f"distinct_rows.{e.sql}" for e in self._columns]
             sql = f"SELECT {', '.join([*visible, *sort_keys])} FROM ({sql}) AS distinct_rows"
             terms += [SortTerm(f"distinct_rows.{e.sql}", is_interval=e.type.kind == "time") for e in self._columns]
@@ -260,7 +263,7 @@ class _SelectWriter:
         sql += write_order_by(terms) + write_limit(self._lowering.builder, select)
         return QuerySql(sql, self._columns, bool(self._level), order=exported)
 
-    def _lower_distinct_key(self, key: SortKey) -> SortTerm:
+    def _lower_distinct_key(self, key: OrderTerm) -> SortTerm:
         lowering = self._lowering
         if key.from_items is not None:
             value, columns = key.from_items

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import groupby
 
-from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundSetOperation, BoundValues, DerivedUnion, OutputColumn
+from aurora_mysql.sql.bound_tree.queries import BoundValues, DerivedUnion, SetOperation, get_unconverted
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.columns import cast_columns
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key
@@ -17,7 +18,8 @@ from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes
 _BRANCH_THRESHOLD = 64
 
 
-def lower_branch(lowering: Lowering, branch: BoundQuery, columns: Sequence[OutputColumn]) -> QuerySql:
+def lower_branch(lowering: Lowering, branch: Query, columns: Sequence[OutputColumn]) -> QuerySql:
+    branch = get_unconverted(branch)
     return cast_columns(lowering.lower_query(branch), branch.columns, columns, lowering.builder.alias("u"))
 
 
@@ -26,14 +28,14 @@ def write_union_all(branches: Sequence[QuerySql]) -> str:
 
 
 def lower_values(lowering: Lowering, values: BoundValues) -> QuerySql:
-    rows = [lower_branch(lowering, row, values.columns) for row in values.rows]
+    rows = [lower_branch(lowering, row, values.columns) for row in values.branches]
     return QuerySql(write_union_all(rows), rows[0].columns)
 
 
 def lower_derived_union(lowering: Lowering, union: DerivedUnion) -> QuerySql:
     """Write the UNION of a derived table. Each row gets a hidden sort key, which lets filters pass."""
     parts = []
-    for number, branch in enumerate(union.branches):
+    for number, branch in enumerate(map(get_unconverted, union.branches)):
         query, alias = lowering.lower_query(branch), lowering.builder.alias("u")
         key = combine_as_bytes([term.qualify(alias) for term in query.order], number)
         parts.append(cast_columns(query, branch.columns, union.columns, alias, f"{key} AS sort_key1"))
@@ -45,22 +47,26 @@ def lower_derived_union(lowering: Lowering, union: DerivedUnion) -> QuerySql:
     return QuerySql(write_union_all(parts), parts[0].columns, order=[SortTerm("sort_key1")])
 
 
-def lower_set_operation(lowering: Lowering, operation: BoundSetOperation) -> QuerySql:
+def lower_set_operation(lowering: Lowering, operation: SetOperation) -> QuerySql:
     if len(operation.branches) > 2:
         return _lower_flat_union(lowering, operation)
     # A chain of mixed operations is a deep left-leaning tree, which is walked without recursion.
     spine, builder = [operation], lowering.builder
-    while isinstance(first := spine[-1].branches[0], BoundSetOperation):
+    while type(first := get_unconverted(spine[-1].branches[0])) is SetOperation and _is_pair(first):
         spine.append(first)
     query = lowering.lower_query(first)
     for level in reversed(spine):
-        left = cast_columns(query, level.branches[0].columns, level.columns, builder.alias("u"))
+        left = cast_columns(query, get_unconverted(level.branches[0]).columns, level.columns, builder.alias("u"))
         right = lower_branch(lowering, level.branches[1], level.columns)
         query = QuerySql(_combine(builder, level, left, right), left.columns)
     return query
 
 
-def _lower_flat_union(lowering: Lowering, union: BoundSetOperation) -> QuerySql:
+def _is_pair(operation: SetOperation) -> bool:
+    return len(operation.branches) == 2 and not operation.ctes
+
+
+def _lower_flat_union(lowering: Lowering, union: SetOperation) -> QuerySql:
     """Write a long UNION [ALL] as a flat list: DuckDB takes linear time for that, quadratic for a tree."""
     *queries, last = (lower_branch(lowering, branch, union.columns) for branch in union.branches)
     builder, runs = lowering.builder, groupby(queries, lambda query: query.row is not None)
@@ -87,7 +93,7 @@ def _merge_single_rows(builder: Builder, queries: list[QuerySql]) -> list[QueryS
     return [QuerySql(f"SELECT {names} FROM (VALUES {rows}) AS {builder.alias('u')}({names})", queries[0].columns)]
 
 
-def _combine(builder: Builder, operation: BoundSetOperation, left: QuerySql, right: QuerySql) -> str:
+def _combine(builder: Builder, operation: SetOperation, left: QuerySql, right: QuerySql) -> str:
     is_union, is_all = operation.operator == "union", not operation.is_distinct
     needs_keys = any(needs_group_key(e) or (e.collated and not is_union) for e in left.columns)
     if not (needs_keys or operation.keeps_order) or (is_union and is_all):

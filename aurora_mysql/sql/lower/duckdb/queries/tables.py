@@ -10,18 +10,17 @@ from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.sql.bound_tree.analysis import has_random_sequence
-from aurora_mysql.sql.bound_tree.queries import (
-    BoundJoin,
-    BoundTable,
-    CteRead,
-    DerivedTable,
+from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.sources import (
+    CurrentRow,
+    DerivedSource,
+    Join,
     JsonTable,
-    StoredTable,
-    SystemTableRead,
-    list_tables,
+    SuppliedSource,
+    SystemSource,
+    TableSource,
+    list_sources,
 )
-from aurora_mysql.sql.bound_tree.tree import TableSource
-from aurora_mysql.sql.lower.duckdb import operators
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, text_literal
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
@@ -32,58 +31,56 @@ from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.util.memoize import identity_cache
 
 
-def lower_sources(lowering: Lowering, sources: BoundJoin | BoundTable | None) -> str:
+def lower_sources(lowering: Lowering, sources: Join | Source | None) -> str:
     """Return the SQL after FROM, or '' if there is no table."""
     if sources is None:
         return ""
-    if isinstance(sources, BoundJoin):
+    if isinstance(sources, Join):
         return _lower_join(lowering, sources)
     alias = lowering.builder.alias()
-    lowering.names.relations[sources.relation] = RelationSql(alias)
+    lowering.names.relations[sources] = RelationSql(alias)
     return f"{_lower_table(lowering, sources, alias)} AS {alias}"
 
 
-def _lower_join(lowering: Lowering, join: BoundJoin) -> str:
-    left, right = lower_sources(lowering, join.left), lower_sources(lowering, join.right)
-    conditions = [operators.compare(lowering.builder, "=", lowering.lower(a), lowering.lower(c)) for a, c in join.using]
-    if join.on is not None:
-        with lowering.builder.numbering_rows(
-            list_row_keys(lowering.names, join) if has_random_sequence(join.on) else []
-        ):
-            conditions.append(lowering.lower_condition(join.on))
-    if not conditions and not join.side:
+def _lower_join(lowering: Lowering, join: Join) -> str:
+    sides = (join.right, join.left) if join.is_mirrored else (join.left, join.right)
+    left, right = (lower_sources(lowering, side) for side in sides)
+    draws = any(map(has_random_sequence, join.conditions))
+    with lowering.builder.numbering_rows(list_row_keys(lowering.names, join) if draws else []):
+        conditions = list(map(lowering.lower_condition, join.conditions))
+    if not (conditions or join.is_outer):
         return f"({left} CROSS JOIN {right})"
-    keyword = f"{join.side} JOIN" if join.side else "JOIN"
+    keyword = "RIGHT JOIN" if join.is_mirrored else "LEFT JOIN" if join.is_outer else "JOIN"
     return f"({left} {keyword} {right} ON ({' AND '.join(conditions) or 'TRUE'}))"
 
 
-def _lower_table(lowering: Lowering, table: BoundTable, alias: str) -> str:
+def _lower_table(lowering: Lowering, table: Source, alias: str) -> str:
     names = lowering.names
-    if isinstance(table, StoredTable):
+    if isinstance(table, TableSource):
         return _lower_stored_table(lowering, table, alias)
-    if isinstance(table, SystemTableRead):
+    if isinstance(table, SystemSource | SuppliedSource) and table.use is not None:
         names.columns.update({column: ColumnSql(f"{alias}.{quote(column.name)}") for column in table.columns})
         return table.use.name
-    if isinstance(table, CteRead):
-        query = names.ctes[table.key]
+    if isinstance(table, DerivedSource | CurrentRow) and table.cte is not None:
+        query = names.ctes[table.cte]
         name_columns(names, table, query, RelationSql(alias, query.order, query.has_level))
         return query.sql
-    assert isinstance(table, DerivedTable | JsonTable)
+    assert isinstance(table, DerivedSource | JsonTable)
     query = _lower_json_table(lowering, table) if isinstance(table, JsonTable) else lowering.lower_query(table.query)
     name_columns(names, table, query, RelationSql(alias, query.order))
     return f"{'LATERAL ' if table.is_lateral else ''}({query.sql})"
 
 
-def name_columns(names: QueryNames, table: BoundTable, query: QuerySql, relation: RelationSql) -> None:
+def name_columns(names: QueryNames, table: Source, query: QuerySql, relation: RelationSql) -> None:
     """Record that `table` is the result of `query` under the alias of `relation`."""
-    names.relations[table.relation] = relation
+    names.relations[table] = relation
     for column, e in zip(table.columns, query.columns, strict=True):
         text = "" if column.text_position is None else f"{relation.alias}.c{column.text_position + 1}"
         names.columns[column] = ColumnSql(f"{relation.alias}.{e.sql}", e.collated, one_case=e.one_case, text_sql=text)
 
 
-def list_row_keys(names: QueryNames, sources: BoundJoin | BoundTable | None) -> list[str]:
-    return [names.columns[c].sql for table in list_tables(sources) for c in table.columns if c.identifies_row]
+def list_row_keys(names: QueryNames, sources: Join | Source | None) -> list[str]:
+    return [names.columns[c].sql for table in list_sources(sources) for c in table.columns if c.identifies_row]
 
 
 @identity_cache(entries=256)
@@ -99,7 +96,7 @@ def _describe_columns(table: Table) -> list[tuple[ColumnSql, bool]]:
     return columns
 
 
-def _lower_stored_table(lowering: Lowering, stored: StoredTable, alias: str) -> str:
+def _lower_stored_table(lowering: Lowering, stored: TableSource, alias: str) -> str:
     table, builder, names = stored.table, lowering.builder, lowering.names
     for column, (c, ignores_case) in zip(stored.columns, _describe_columns(table), strict=True):
         uses_case = builder.optimistic and ignores_case
@@ -107,8 +104,7 @@ def _lower_stored_table(lowering: Lowering, stored: StoredTable, alias: str) -> 
         names.columns[column] = ColumnSql(
             f"{alias}.{c.sql}", c.collated, c.key_sql and f"{alias}.{c.key_sql}", one_case
         )
-    source = stored.relation.source
-    name = ViewedTable(table).name if isinstance(source, TableSource) and source.reads_view else table.physical_name
+    name = ViewedTable(table).name if stored.reads_view else table.physical_name
     if stored.partitions is None:
         return name
     return f"(SELECT * FROM {name} AS {alias} WHERE {lowering.lower_condition(stored.partitions)})"

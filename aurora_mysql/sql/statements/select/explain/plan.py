@@ -20,13 +20,14 @@ from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.tree import Query
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.run.row_runner import predict_duckdb_reason, try_run
@@ -122,7 +123,8 @@ class ExplainPlan:
         if self.query is not None:
             # Tools such as Percona's check the index before the searches that make the row store load the table.
             uses_indexes = reason in (None, DuckDbReason.NOT_IN_ROW_STORE, DuckDbReason.MANY_ROWS)
-            steps = StepLister(self.query[2].planner, uses_indexes=uses_indexes).list_steps(self.query[1])
+            _, query, trace = self.query
+            steps = StepLister(trace.planner, trace.context, uses_indexes=uses_indexes).list_steps(query)
             steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
         if self.mark_write is not None:
             self.mark_write(steps)
@@ -312,10 +314,10 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
 def _compile(
     ast: exp.Expression, plan_ctx: PlanContext, *, analyze: bool = False
 ) -> tuple[CompiledQuery, Query, Trace]:
-    """Return a query with its row form, and the trace that will tell which plans it chooses."""
+    """Return a query with its bound tree, and the trace that will tell which plans it chooses."""
     statement = bind_statement(ast, plan_ctx)
-    trace = Trace(statement.queries.planner, is_complete=analyze)
-    return compile_statement(statement), statement.query.row_form, trace
+    trace = Trace(statement.queries.planner, RowContext.from_plan(plan_ctx), is_complete=analyze)
+    return compile_statement(statement), statement.query, trace
 
 
 def _source_query(ast: exp.Expression) -> exp.Expression | None:

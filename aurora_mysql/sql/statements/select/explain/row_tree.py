@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Recursion, Select, SetOperation
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.queries import Recursion, Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.sources import DerivedSource
+from aurora_mysql.sql.lower.rows.nodes import Accumulator, WindowCall
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.trace import Trace
 from aurora_mysql.sql.statements.select.explain.expressions import ExpressionWriter
+from aurora_mysql.sql.statements.select.explain.row_nodes import list_computed
 from aurora_mysql.sql.statements.select.explain.traditional import classify_search, find_wrapped, list_subqueries
 
 _READS = {
@@ -24,7 +28,7 @@ _READS = {
 }
 
 
-def describe_tree(query: tree.Query, trace: Trace, params: Sequence[Value]) -> list[str]:
+def describe_tree(query: Query, trace: Trace, params: Sequence[Value]) -> list[str]:
     return _TreeWriter(trace, params).describe(query)
 
 
@@ -33,7 +37,7 @@ def _nest(title: str, lines: Iterable[str]) -> list[str]:
 
 
 class _TreeWriter(ExpressionWriter):
-    def describe(self, query: tree.Query) -> list[str]:
+    def describe(self, query: Query) -> list[str]:
         if isinstance(query, Select):
             return self._describe_block(query)
         if isinstance(query, SetOperation):
@@ -54,10 +58,12 @@ class _TreeWriter(ExpressionWriter):
             lines = self._describe_loops(plan.loops, plan)
         if groups is not None:
             keys = f" by {self._join(term.value for term in groups.keys)}" if groups.keys else ""
-            lines = _nest(f"{'Group aggregate' if keys else 'Aggregate'}: {self._join(groups.aggregates)}{keys}", lines)
+            computed = self._join(list_computed(self._trace.context, groups.aggregates, Accumulator))
+            lines = _nest(f"{'Group aggregate' if keys else 'Aggregate'}: {computed}{keys}", lines)
         lines = self._filter(select.having, lines)
         if select.windows:
-            lines = _nest(f"Window aggregate: {self._join(select.windows)}", lines)
+            computed = self._join(list_computed(self._trace.context, select.windows, WindowCall))
+            lines = _nest(f"Window aggregate: {computed}", lines)
         if select.order and (groups or select.windows or plan.count_sorted(select.order) < len(select.order)):
             terms = (self._format(term.value) + " DESC" * term.descends for term in select.order)
             lines = _nest(f"Sort: {', '.join(terms)}", lines)
@@ -67,7 +73,7 @@ class _TreeWriter(ExpressionWriter):
             lines = _nest(f"Limit/Offset: {self._join((select.limit, select.offset), '/')} row(s)", lines)
         elif select.limit is not None:
             lines = _nest(f"Limit: {self._format(select.limit)} row(s)", lines)
-        for query in list_subqueries(plan, select):
+        for query in list_subqueries(self._trace.context, plan, select):
             kind = "dependent" if self._planner.dependencies.find(query) else "run only once"
             lines += _nest(f"Subquery ({kind})", self.describe(query))
         return lines
@@ -86,7 +92,7 @@ class _TreeWriter(ExpressionWriter):
     def _describe_read(self, loop: Loop, plan: BlockPlan) -> list[str]:
         source, search = loop.source, loop.search
         assert source is not None
-        if search is None or (access := classify_search(search, plan)) == "ALL":
+        if search is None or (access := classify_search(self._trace.context, search, plan)) == "ALL":
             inner = (
                 _nest("Materialize", self.describe(loop.query or source.query))
                 if isinstance(source, DerivedSource)
@@ -110,5 +116,5 @@ class _TreeWriter(ExpressionWriter):
         actual = f" (actual rows={round(counts.rows / counts.seeks, 2):.10g} loops={counts.seeks})"
         return estimate + actual * self._trace.is_complete
 
-    def _filter(self, conditions: Sequence[tree.Expr], lines: list[str]) -> list[str]:
+    def _filter(self, conditions: Sequence[Expr], lines: list[str]) -> list[str]:
         return _nest(f"Filter: {' and '.join(map(self._format, conditions))}", lines) if conditions else lines

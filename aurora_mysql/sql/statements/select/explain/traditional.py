@@ -8,13 +8,18 @@ from itertools import count
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type
 from aurora_mysql.catalog.model import Column, Table
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Recursion, Select, SetOperation
-from aurora_mysql.sql.plan.dependencies import resolve
+from aurora_mysql.sql.bound_tree.calls import Cast
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr
+from aurora_mysql.sql.bound_tree.queries import Recursion, Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import Query
+from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, TableSource
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
+from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop
 from aurora_mysql.sql.plan.restrictions import Restriction
 from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.result_types import character_bytes
+from aurora_mysql.sql.statements.select.explain.row_nodes import simplify
 
 _BYTES = {"tinyint": 1, "smallint": 2, "mediumint": 3, "int": 4, "bigint": 8, "date": 3, "datetime": 5, "year": 1}
 
@@ -42,7 +47,7 @@ class Step:
     loop: Loop | None = None
 
 
-def classify_search(search: Search, plan: BlockPlan) -> str:
+def classify_search(context: RowContext, search: Search, plan: BlockPlan) -> str:
     """Return MySQL's name for the kind of a search."""
     searched = search.only_range
     if search.inverted:
@@ -57,26 +62,26 @@ def classify_search(search: Search, plan: BlockPlan) -> str:
         return "range"
     if not search.is_one_row:
         return "ref"
-    return "const" if all(_name_reference(one, plan) == "const" for one in searched.prefix) else "eq_ref"
+    return "const" if all(_name_reference(context, one, plan) == "const" for one in searched.prefix) else "eq_ref"
 
 
-def _name_reference(restriction: Restriction, plan: BlockPlan) -> str:
-    value = resolve(restriction.values[0], plan.merged)
-    while isinstance(value, tree.Cast):
-        value = resolve(value.operands[0], plan.merged)
-    if isinstance(value, tree.ColumnRef) and isinstance(value.source, tree.TableSource):
+def _name_reference(context: RowContext, restriction: Restriction, plan: BlockPlan) -> str:
+    value = simplify(context, restriction.values[0], plan.merged)
+    while isinstance(value, Cast):
+        value = simplify(context, value.args[0], plan.merged)
+    if isinstance(value, ColumnRef) and isinstance(value.source, TableSource):
         table = value.source.table
         return f"{table.database}.{value.source.alias}.{table.columns[value.position].name}"
     return "func" if _reads_columns(value) else "const"
 
 
-def _reads_columns(expr: tree.Expr) -> bool:
-    return isinstance(expr, tree.ColumnRef) or any(map(_reads_columns, expr.operands))
+def _reads_columns(expr: Expr) -> bool:
+    return isinstance(expr, ColumnRef) or any(map(_reads_columns, expr.args))
 
 
-def list_subqueries(plan: BlockPlan, select: Select) -> list[tree.Query]:
+def list_subqueries(context: RowContext, plan: BlockPlan, select: Select) -> list[Query]:
     """Return the queries in the expressions of a block, in the form in which its loops run them."""
-    found: dict[tree.Query, None] = {}
+    found: dict[Query, None] = {}
     derived = {source.query for source, _ in plan.loops.list_reads() if isinstance(source, DerivedSource)}
     merged = (item for inner in plan.merged.values() for item in inner.items)
     pending, seen = [*plan.loops.list_expressions(), *select.list_later_expressions(), *merged][::-1], set[object]()
@@ -85,16 +90,15 @@ def list_subqueries(plan: BlockPlan, select: Select) -> list[tree.Query]:
         if node in seen or node in derived:
             continue
         seen.add(node)
-        if isinstance(node, tree.Query):
+        if isinstance(node, Query):
             found[node] = None
-        elif isinstance(node, tree.Subquery):
-            pending.append(node.query)
         else:
-            pending += node.operands[1:] if isinstance(node, tree.InQuery) else reversed(node.operands)
+            e = simplify(context, node, {})
+            pending += [e.query] if isinstance(e, Subquery) else reversed(e.args)
     return list(found)
 
 
-def find_wrapped(select: Select, plan: BlockPlan) -> tree.Query | None:
+def find_wrapped(select: Select, plan: BlockPlan) -> Query | None:
     """Return the query that a block only converts, sorts or compares. No SELECT of the statement wrote such a block."""
     source = select.sources
     return (
@@ -102,29 +106,34 @@ def find_wrapped(select: Select, plan: BlockPlan) -> tree.Query | None:
     )
 
 
-def scans_table(query: tree.Query, planner: AccessPlanner) -> bool:
+def scans_table(query: Query, planner: AccessPlanner, context: RowContext) -> bool:
     """Return True if no index limits the rows that the query reads from one of its tables."""
-    steps = StepLister(planner, uses_indexes=True).list_steps(query)
+    steps = StepLister(planner, context, uses_indexes=True).list_steps(query)
     return any(step.table is not None and step.access in ("ALL", "index") for step in steps)
 
 
 class StepLister:
     """Lists the steps of one query. Without `uses_indexes`, DuckDB runs it, and scans every table."""
 
-    def __init__(self, planner: AccessPlanner, *, uses_indexes: bool) -> None:
-        self._planner, self._uses_indexes, self._numbers = planner, uses_indexes, count(1)
+    def __init__(self, planner: AccessPlanner, context: RowContext, *, uses_indexes: bool) -> None:
+        self._planner = planner
+        self._context = context
+        self._uses_indexes = uses_indexes
+        self._numbers = count(1)
 
-    def list_steps(self, query: tree.Query) -> list[Step]:
+    def list_steps(self, query: Query) -> list[Step]:
         steps = list(self._describe(query, "PRIMARY", next(self._numbers))) or [Step(1, "PRIMARY", None)]
         if all(step.number == 1 for step in steps):
             for step in steps:
                 step.select_type = "SIMPLE"
         return steps
 
-    def _describe(self, query: tree.Query, kind: str, number: int) -> Iterator[Step]:
+    def _describe(self, query: Query, kind: str, number: int) -> Iterator[Step]:
         if isinstance(query, Select):
             yield from self._describe_block(query, kind, number)
-        elif isinstance(query, SetOperation | Recursion):
+        elif isinstance(query, SetOperation) or (
+            isinstance(query, Recursion) and query.limit is None and query.reads_single_rows
+        ):
             first, *others = query.branches if isinstance(query, SetOperation) else (query.seed, *query.steps)
             yield from self._describe(first, kind, number)
             for branch in others:
@@ -142,9 +151,7 @@ class StepLister:
         steps, derived = [], []
         for source, loop in plan.loops.list_reads():
             steps.append(step := Step(number, kind, source.alias, access="ALL", loop=loop))
-            if isinstance(source, DerivedSource) and not source.alias and not source.width:
-                steps.pop()  # it carries the condition of PARTITION
-            elif isinstance(source, DerivedSource):
+            if isinstance(source, DerivedSource):
                 derived.append((loop.query or source.query, inner := next(self._numbers)))
                 step.name = f"<derived{inner}>"
             self._describe_read(step, loop, plan)
@@ -154,7 +161,7 @@ class StepLister:
         yield from steps or [Step(number, kind, None, extras=["No tables used"])]
         for query, inner in derived:
             yield from self._describe(query, "DERIVED", inner)
-        for query in list_subqueries(plan, select):
+        for query in list_subqueries(self._context, plan, select):
             kind = "DEPENDENT SUBQUERY" if self._planner.dependencies.find(query) else "SUBQUERY"
             yield from self._describe(query, kind, next(self._numbers))
 
@@ -163,8 +170,12 @@ class StepLister:
         if search is not None:
             step.table, step.possible = search.table, ",".join(search.usable) or None
         if search is not None and self._uses_indexes and search.inverted:
-            step.access, step.key = classify_search(search, plan), ",".join(search.index_names)
-        elif search is not None and self._uses_indexes and (access := classify_search(search, plan)) != "ALL":
+            step.access, step.key = classify_search(self._context, search, plan), ",".join(search.index_names)
+        elif (
+            search is not None
+            and self._uses_indexes
+            and (access := classify_search(self._context, search, plan)) != "ALL"
+        ):
             step.access, step.first_position = access, search.index.positions[0]
             step.key = ",".join(index.name for index, _ in search.scans)
             lengths = []
@@ -173,7 +184,7 @@ class StepLister:
                 lengths.append(sum(_count_bytes(search.table.columns[at]) for at in index.positions[:used]))
             step.key_length = ",".join(map(str, lengths))
             if access in ("const", "eq_ref", "ref"):
-                step.ref = ",".join(_name_reference(one, plan) for one in search.ranges[0].prefix)
+                step.ref = ",".join(_name_reference(self._context, one, plan) for one in search.ranges[0].prefix)
             step.extras += ["Backward index scan"] if search.backwards and not search.is_one_row else []
             if search.needed != "All":
                 step.access = "range"

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession, with_session

@@ -18,6 +18,7 @@ from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.result import EncodedResult, EncodedRows
 from aurora_mysql.sql.run.row_query import RowQuery, through_duckdb
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
@@ -71,7 +72,7 @@ def test_the_key_comes_from_the_parameters(tmp_path: Path) -> None:
         sql = "SELECT a FROM t WHERE id = 1"
         ast = parse(sql)
         for literal in ast.find_all(exp.Literal):
-            literal.meta["param"] = 0
+            PARAM.set(literal, 0)
         plan = plan_select(ast, q.context(sql))
         tx = q.engine.begin(q.ctx, autocommit=True)
         first, second = [await plan.run(q.ctx, tx, [n]) for n in (2, 3)]

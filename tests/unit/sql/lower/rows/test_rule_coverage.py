@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor

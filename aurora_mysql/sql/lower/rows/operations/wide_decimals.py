@@ -8,9 +8,9 @@ from functools import partial
 
 from aurora_mysql.catalog.values.wide_decimal import SCALE, from_bignum, to_bignum
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bind.row_forms.nodes import python
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.calls import PythonCall
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.lower.rows.nodes import python
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import find_udf
@@ -21,13 +21,13 @@ _EXACT = Context(prec=200)
 
 def calculate(t: SqlType, operation: str, *operands: Expr) -> Expr:
     """Apply the method `operation` of `decimal.Context` to exact numbers."""
-    return tree.PythonCall(t, operands, function=python(partial(_calculate, operation, t.scale)))
+    return PythonCall(t, operands, function=python(partial(_calculate, operation, t.scale)))
 
 
 def call_wide(t: SqlType, name: str, numbers: Sequence[Expr], *options: Expr) -> Expr:
     """Return the call of a UDF that takes and returns DuckDB's form of such numbers."""
     function = python(partial(_call_wide, find_udf(name), len(numbers), t))
-    return tree.PythonCall(t, (*numbers, *options), function=function)
+    return PythonCall(t, (*numbers, *options), function=function)
 
 
 def _call_wide(function: Callable[..., str], count: int, t: SqlType, *arguments: Value) -> Decimal:

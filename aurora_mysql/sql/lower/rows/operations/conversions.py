@@ -1,4 +1,4 @@
-"""MySQL's implicit conversions as nodes of the bound tree. They raise NoRowFormError for rare types."""
+"""Spells MySQL's implicit conversions. The functions raise NoOperationError for rare types."""
 
 from __future__ import annotations
 
@@ -15,16 +15,18 @@ from aurora_mysql.catalog.values.text_format import format_fixed
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Opcode, Rounding
-from aurora_mysql.sql.bind.row_forms import wide_decimals, zero_dates
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, python, require
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
-from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
+from aurora_mysql.sql.bound_tree.calls import Cast, PythonCall, RoundedVariable
+from aurora_mysql.sql.bound_tree.conversions import needs_cast
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Let, Relabel, make_constant, relabel, strip_labels
+from aurora_mysql.sql.bound_tree.operators import Case
+from aurora_mysql.sql.bound_tree.predicates import Comparison
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import statement_time
+from aurora_mysql.sql.lower.rows.nodes import BranchText, CurrentTime, NoOperationError, call, python, require
+from aurora_mysql.sql.lower.rows.operations import wide_decimals, zero_dates
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json_scalars import dump_bytes, round_json_number
@@ -37,7 +39,7 @@ _JSON_ZERO = re.compile(r"\s*-?0(\.0+)?")
 
 
 def cast(t: SqlType, value: Expr, opcode: Opcode, *, fallback: PythonFunction | None = None) -> Expr:
-    return tree.Cast(t, (value,), opcode=opcode, fallback=fallback)
+    return Cast(t, (value,), opcode=opcode, fallback=fallback)
 
 
 def udf(name: str, *more: object, warns: bool = False) -> PythonFunction:
@@ -47,13 +49,13 @@ def udf(name: str, *more: object, warns: bool = False) -> PythonFunction:
 
 def call_udf(t: SqlType, name: str, *operands: Expr | int | str, warns: bool = False) -> Expr:
     """Return the call of the Python function that DuckDB's form of the same operation calls."""
-    values = tuple(one if isinstance(one, Expr) else constant(one) for one in operands)
-    return tree.PythonCall(t, values, function=udf(name, warns=warns))
+    values = tuple(one if isinstance(one, Expr) else make_constant(one) for one in operands)
+    return PythonCall(t, values, function=udf(name, warns=warns))
 
 
 def compute(t: SqlType, function: Callable[..., Value], *operands: Expr) -> Expr:
     """Return the call of a quick Python function that depends only on its arguments, and is NULL if one of them is."""
-    return tree.PythonCall(t, operands, function=python(function))
+    return PythonCall(t, operands, function=python(function))
 
 
 def unwrap_json(value: Expr, *, is_whole: bool = False) -> Expr:
@@ -78,7 +80,7 @@ def to_displayed(value: Expr) -> Expr:
         return value
     t = derive_displayed_type(value.type)
     if t.kind == "wide":
-        return wide_decimals.call_wide(t, "my_wide_round", [value], constant(t.scale), constant("round"))
+        return wide_decimals.call_wide(t, "my_wide_round", [value], make_constant(t.scale), make_constant("round"))
     return round_to_scale(value, t)
 
 
@@ -96,18 +98,13 @@ def to_number(value: Expr) -> Expr:
             opcodes.Convert.digits(t.scale),
             fallback=zero_dates.make_number_fallback(t.scale),
         )
-    if (
-        isinstance(value, tree.Constant)
-        and isinstance(value.value, bytes)
-        and len(value.value) <= 8
-        and not value.is_bound
-    ):
-        return tree.Constant(types.UINT, value=int.from_bytes(value.value))
+    if value.is_hex_number:
+        return Constant(types.UINT, value=int.from_bytes(value.value))
     if members := get_members(t):
         if t.declared is not None and t.declared.name == "set":
-            return tree.PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
-        return call(types.INT, opcodes.Convert.MEMBER_NUMBER, value, *map(constant, members))
-    if isinstance(value, tree.DateString):
+            return PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
+        return call(types.INT, opcodes.Convert.MEMBER_NUMBER, value, *map(make_constant, members))
+    if value.is_date_string:
         return call_udf(types.DOUBLE, "my_date_digits", value, warns=True)
     require(t.kind in ("string", "binary"))
     return cast(types.DOUBLE, to_text(value), opcodes.Convert.DOUBLE, fallback=_parse_number("my_num", t))
@@ -149,7 +146,7 @@ def prepare_integer(value: Expr) -> Expr:
 def is_numeric_text(value: Expr) -> bool:
     """Return True if the number of a value is parsed from its characters."""
     if value.type.kind == "binary":
-        return not isinstance(value, tree.Constant)
+        return not isinstance(value, Constant)
     return value.type.kind == "string" and not get_members(value.type)
 
 
@@ -187,8 +184,8 @@ def to_condition(value: Expr) -> Expr:
 
 
 def to_text(value: Expr) -> Expr:
-    if isinstance(value, tree.BranchValue) and value.shown is not None:
-        return value.shown
+    if value.branch_scale is not None and value.branch_scale.is_shown:
+        return BranchText(types.STRING, (value,), is_stored=False)
     t = value.type
     if t.kind in ("string", "null"):
         return value
@@ -214,9 +211,9 @@ def to_text(value: Expr) -> Expr:
 
 def to_stored_text(value: Expr) -> Expr:
     """Convert to the string that a document or a string column gets."""
-    return (
-        value.stored if isinstance(value, tree.BranchValue) else to_text(relabel(value, value.type.with_all_digits()))
-    )
+    if value.branch_scale is not None:
+        return BranchText(types.STRING, (value,), is_stored=True)
+    return to_text(relabel(value, value.type.with_all_digits()))
 
 
 def to_bytes(value: Expr) -> Expr:
@@ -224,16 +221,16 @@ def to_bytes(value: Expr) -> Expr:
     if t.kind == "bit" and t.declared is not None:
         return cast(types.BINARY, value, opcodes.Convert.bit_bytes(((t.declared.length or 1) + 7) // 8))
     if (codec := t.byte_codec) is not None:
-        return tree.PythonCall(types.BINARY, (value,), function=python(str.encode, codec, "replace"))
+        return PythonCall(types.BINARY, (value,), function=python(str.encode, codec, "replace"))
     return value if t.kind == "binary" else cast(types.BINARY, to_text(value), opcodes.Convert.BYTES)
 
 
-def _add_to_today(run: tree.Run, now: dt.datetime, time: dt.timedelta | None) -> dt.datetime | None:
+def _add_to_today(run: Run, now: dt.datetime, time: dt.timedelta | None) -> dt.datetime | None:
     today = now.replace(tzinfo=dt.UTC).astimezone(run.ctx.settings.tzinfo)
     return None if time is None else dt.datetime.combine(today, dt.time()) + time
 
 
-def _read_date_string(rules: DateRules, run: tree.Run, text: str) -> object:
+def _read_date_string(rules: DateRules, run: Run, text: str) -> object:
     today = _add_to_today(run, statement_time(run.ctx), dt.timedelta())
     return udf("my_made_moment", today, rules.bits, warns=True).call(run, text)
 
@@ -242,10 +239,10 @@ def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
     """Convert to a datetime or a zero date. A string or a number that `rules` reject gives NULL and a warning."""
     t = types.datetime(value.type.scale if value.type.temporal else 6)
     if value.type.kind == "time":
-        return tree.PythonCall(t, (tree.CurrentTime(types.datetime()), value), function=PythonFunction(_add_to_today))
+        return PythonCall(t, (CurrentTime(types.datetime()), value), function=PythonFunction(_add_to_today))
     if value.type.temporal:
         return cast(t, value, opcodes.Convert.DATETIME, fallback=zero_dates.TO_DATETIME)
-    if isinstance(value, tree.DateString):
+    if value.is_date_string:
         return call(
             t,
             opcodes.Convert.DATETIME,
@@ -254,7 +251,7 @@ def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
         )
     parse = udf("my_number_moment" if value.type.numeric else "my_moment", rules.bits, warns=True)
     if value.type.numeric:
-        return tree.PythonCall(t, (to_digits(value),), function=zero_dates.decode_result(parse))
+        return PythonCall(t, (to_digits(value),), function=zero_dates.decode_result(parse))
     return call(t, opcodes.Convert.DATETIME, to_text(unwrap_json(value)), fallback=zero_dates.decode_result(parse))
 
 
@@ -263,7 +260,7 @@ def to_calendar_datetime(value: Expr, *, warns: bool = False) -> Expr:
     if value.type.kind in ("date", "datetime"):
         fallback = zero_dates.TO_NULL_WITH_WARNING if warns else zero_dates.TO_NULL
         return cast(types.datetime(value.type.scale), value, opcodes.Convert.DATETIME, fallback=fallback)
-    if value.type.kind == "time" or isinstance(value, tree.DateString):
+    if value.type.kind == "time" or value.is_date_string:
         return to_calendar_datetime(to_datetime(value))
     if value.type.numeric:
         return call_udf(types.datetime(6), "my_int_datetime", to_digits(value), warns=True)
@@ -277,13 +274,13 @@ def to_time(value: Expr) -> Expr:
         return call_udf(t, "my_int_time", to_digits(value), warns=True)
     if value.type.temporal:
         return value if value.type.kind == "time" else cast(t, value, opcodes.Convert.TIME, fallback=zero_dates.TO_TIME)
-    parse = udf("my_made_time" if isinstance(value, tree.DateString) else "my_time", warns=True)
+    parse = udf("my_made_time" if value.is_date_string else "my_time", warns=True)
     return call(t, opcodes.Convert.TIME, to_text(unwrap_json(value)), fallback=parse)
 
 
 def _add_tag(tag: JsonTag, text: Expr) -> Expr:
     quote = "" if tag is JsonTag.DECIMAL else '"'
-    return call(types.JSON, opcodes.String.CONCAT, constant(tag.text + quote), text, constant(quote))
+    return call(types.JSON, opcodes.String.CONCAT, make_constant(tag.text + quote), text, make_constant(quote))
 
 
 def to_json(value: Expr) -> Expr:
@@ -291,10 +288,13 @@ def to_json(value: Expr) -> Expr:
     if t.kind in ("json", "null"):
         return value
     if t.kind == "bool":
-        is_false = tree.Comparison(types.BOOL, (value, constant(0)), operator="=")
-        return tree.Let(
+        is_false = Comparison(types.BOOL, (value, make_constant(0)), operator="=")
+        return Let(
             types.JSON,
-            (value, tree.Case(types.JSON, (value, constant("true"), is_false, constant("false"), constant(None)))),
+            (
+                value,
+                Case(types.JSON, (value, make_constant("true"), is_false, make_constant("false"), make_constant(None))),
+            ),
         )
     if t.is_geometry:
         return call_udf(types.JSON, "my_spatial_varchar", "st_asgeojson", value)
@@ -311,7 +311,7 @@ def to_json(value: Expr) -> Expr:
         )
     if t.numeric:
         return call(types.JSON, opcodes.Json.NORMALIZE, to_double(value))
-    return tree.Cast(types.JSON, (value,), opcode=opcodes.Json.QUOTE, fallback=udf("my_json_quote"))
+    return Cast(types.JSON, (value,), opcode=opcodes.Json.QUOTE, fallback=udf("my_json_quote"))
 
 
 def to_document(value: Expr) -> Expr:
@@ -320,12 +320,9 @@ def to_document(value: Expr) -> Expr:
 
 def convert(value: Expr, t: SqlType) -> Expr:
     """Convert a branch of CASE, COALESCE or UNION to the common type `t`."""
-    kind = value.type.kind
-    if kind == "null" or (kind == t.kind and (kind not in ("decimal", "wide") or value.type.scale == t.scale)):
+    if not needs_cast(value.type, t):
         return value
     match t.kind:
-        case "int" | "uint" | "bit" | "bool" if value.type.integral:
-            return value
         case "decimal":
             return round_to_scale(to_number(to_unrounded(value)), t)
         case "wide":
@@ -335,14 +332,14 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "float":
             return cast(t, to_number(value), opcodes.Convert.FLOAT)
         case "string":
-            return to_text(to_number(value) if kind == "bit" else value)
+            return to_text(to_number(value) if value.type.kind == "bit" else value)
         case "binary":
             return to_bytes(value)
         case "datetime":
             return to_datetime(value)
         case "json":
             return to_json(value)
-    raise NoRowFormError
+    raise NoOperationError
 
 
 def convert_for_column(value: Expr, target: str) -> Expr:
@@ -361,41 +358,11 @@ def conform(value: Expr, t: SqlType) -> Expr:
     return cast(t, value, opcodes.Convert.INT) if t.kind == "int" and not value.type.integral else relabel(value, t)
 
 
-def make_equality_key(value: Expr) -> Expr:
-    """Return the value by which GROUP BY, DISTINCT and PARTITION BY compare."""
-    if value.type.kind == "string":
-        collation = value.type.collation or CONNECTION_COLLATION
-        return tree.CollationKey(types.BINARY, (value,), collation=collation, is_sorted=False)
-    return make_sort_key(value) if value.type.kind == "json" else value
-
-
-def make_sort_key(value: Expr) -> Expr:
-    t = value.type
-    if get_members(t):
-        return to_number(value)
-    if t.kind == "string":
-        return tree.CollationKey(types.BINARY, (value,), collation=t.collation or CONNECTION_COLLATION, is_sorted=True)
-    return tree.PythonCall(types.BINARY, (value,), function=udf("my_json_order")) if t.kind == "json" else value
-
-
-def make_text_sort_key(value: Expr) -> Expr:
-    """Return the key by which MIN and MAX compare. They take an ENUM for its text."""
-    return make_sort_key(relabel(value, replace(value.type, declared=None)))
-
-
-def make_order_term(value: Expr, *, descends: bool = False) -> OrderTerm:
-    """Return a term of ORDER BY. A TIMESTAMP sorts by the instant, also where the local time repeats."""
-    value = value.operands[0] if isinstance(value, tree.LocalTime) else value
-    return OrderTerm(value, make_sort_key(value), descends)
-
-
-def make_group_term(value: Expr) -> OrderTerm:
-    return OrderTerm(value, make_equality_key(value))
-
-
 def to_unrounded(value: Expr) -> Expr:
     """Return `value` for an operation that is not on integers, and so sees all digits that a variable has gained."""
-    inner = value
-    while isinstance(inner, tree.Relabel):
-        inner = inner.operands[0]
-    return inner.operands[0] if isinstance(inner, tree.RoundedVariable) else value
+    inner = strip_labels(value)
+    return inner.args[0] if isinstance(inner, RoundedVariable) else value
+
+
+def drop_branch_text(value: Expr) -> Expr:
+    return value if value.branch_scale is None else Relabel(value.type, (value,))

@@ -11,7 +11,7 @@ from functools import cache
 from operator import attrgetter
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_zero_date, encode_zero_date
-from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.registry import find_udf

@@ -1,13 +1,16 @@
-"""Builds the row forms of time zone conversions, temporal casts and intervals."""
+"""Spells time zone conversions, temporal casts and intervals."""
 
 from __future__ import annotations
 
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Opcode, Rounding
-from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.row_forms import zero_dates
-from aurora_mysql.sql.bind.row_forms.conversions import (
+from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.lower.rows.expansion import RowContext
+from aurora_mysql.sql.lower.rows.nodes import call, require
+from aurora_mysql.sql.lower.rows.operations import zero_dates
+from aurora_mysql.sql.lower.rows.operations.conversions import (
     cast,
     round_seconds,
     to_calendar_datetime,
@@ -15,10 +18,6 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_time,
     udf,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, require
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules.types import SqlType
 
 _MONTHS = {"YEAR": 12, "QUARTER": 3, "MONTH": 1}
@@ -34,14 +33,7 @@ def to_local(value: Expr, settings: SessionSettings) -> Expr:
     if settings.zone_name == "UTC":
         return value
     fallback = udf("my_convert_tz", "UTC", settings.zone_name)
-    return tree.LocalTime(value.type, (value,), opcode=opcodes.Date.FROM_UTC, fallback=fallback)
-
-
-def find_stored_instant(value: Expr) -> Expr | None:
-    """Return the time in UTC from which `value` was converted. A local time may stand for two instants."""
-    while isinstance(value, tree.Relabel):
-        value = value.operands[0]
-    return value.operands[0] if isinstance(value, tree.LocalTime) else None
+    return call(value.type, opcodes.Date.FROM_UTC, value, fallback=fallback)
 
 
 def to_utc(value: Expr, settings: SessionSettings) -> Expr:
@@ -60,8 +52,8 @@ def check_calendar_date(value: Expr) -> Expr:
     return value if value.type.kind in ("date", "datetime", "null") else to_calendar_datetime(value)
 
 
-def convert(context: BindContext, t: SqlType, value: Expr) -> Expr:
-    """Bind CAST to a date or a time, or a function that does the same."""
+def convert_temporal(context: RowContext, t: SqlType, value: Expr) -> Expr:
+    """Spell CAST to a date or a time, or a function that does the same."""
     rules = context.settings.date_rules
     if t.kind == "date":
         return cast(t, check_date(value, rules), opcodes.Convert.DATE, fallback=zero_dates.TO_DATE)

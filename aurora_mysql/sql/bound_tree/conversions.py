@@ -1,0 +1,151 @@
+"""The nodes of implicit conversions. The binder chooses them, and each lowering spells them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Literal
+
+from aurora_mysql.sql.bound_tree.expressions import Expr, strip_labels
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, derive_collated_type
+from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_number_type
+from aurora_mysql.sql.type_rules.types import SqlType
+
+Target = Literal[
+    "condition",
+    "number",
+    "double",
+    "text",
+    "bytes",
+    "json",
+    "datetime",
+    # A quotient without the digits that a client doesn't see.
+    "displayed",
+    # A string in the collation of the node's type.
+    "collated",
+    # The bytes by which JSON values are sorted.
+    "json_order",
+    # The remaining targets serve comparisons. In the next two, an invalid string counts as midnight or the zero date.
+    "compared_time",
+    "compared_datetime",
+    # A number as a FLOAT, unless it has more decimals than the node's type.
+    "rounded_float",
+    # A string as the exact integer that it spells, so that ids above 2**53 differ.
+    "exact_key",
+    # A JSON value as the integer that equals it, or else as a number that no integer equals.
+    "json_integer",
+    # A `RoundedVariable` with all the digits that it has gained.
+    "unrounded",
+    # A literal that is compared with a YEAR, a DOUBLE, or a DECIMAL of more than 38 digits.
+    "year_literal",
+    "double_literal",
+    "wide_literal",
+]
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class Conversion(Expr):
+    """Converts its argument."""
+
+    target: Target
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class LiteralConversion(Expr):
+    """Converts a literal once for each execution, because it is compared with a value of the kind `other_kind`."""
+
+    convert: Callable[[Value], Value] = field(compare=False)
+    #: Returns the text of the literal's warning, or ''.
+    warning_for: Callable[[Value], str] = field(compare=False)
+    other_kind: str
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class BranchConversion(Expr):
+    """Converts a value of a branch for the `column` of its set operation. With `is_padded`, it may be too short."""
+
+    column: OutputColumn
+    is_padded: bool
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class CollationKey(Expr):
+    """A value that is equal for equal strings, and with `is_sorted` also sorts like them."""
+
+    collation: str
+    is_sorted: bool
+
+
+def needs_cast(given: SqlType, t: SqlType) -> bool:
+    """Return True if a branch of CASE, COALESCE or UNION must be converted to their common type `t`."""
+    if given.kind == t.kind:
+        return t.kind in ("decimal", "wide") and given.scale != t.scale
+    return given.kind != "null" and not (given.integral and t.integral)
+
+
+def make_condition(e: Expr) -> Expr:
+    return e if e.type.integral or e.type.kind == "null" else Conversion(types.BOOL, (e,), target="condition")
+
+
+def make_number(e: Expr) -> Expr:
+    return e if e.type.numeric else Conversion(derive_number_type(e), (e,), target="number")
+
+
+def make_double(e: Expr) -> Expr:
+    return e if e.type.kind == "double" else Conversion(types.DOUBLE, (e,), target="double")
+
+
+def make_text(e: Expr) -> Expr:
+    if e.type.kind == "string":
+        return e
+    return Conversion(types.JSON_TEXT if e.type.kind == "json" else types.STRING, (e,), target="text")
+
+
+def make_searched(e: Expr) -> Expr:
+    """Replace a JSON value with its text, for an operation that doesn't compare JSON values as such."""
+    return make_text(e) if e.type.kind == "json" else e
+
+
+def make_bytes(e: Expr) -> Expr:
+    return e if e.type.kind == "binary" else Conversion(types.BINARY, (e,), target="bytes")
+
+
+def make_collated(e: Expr, name: str) -> Expr:
+    return Conversion(derive_collated_type(e, name), (e,), target="collated", explicit=True, keeps_value=True)
+
+
+def make_displayed(e: Expr) -> Expr:
+    return Conversion(derive_displayed_type(e.type), (e,), target="displayed") if e.type.hides_digits else e
+
+
+def find_encoded_text(e: Expr) -> Expr | None:
+    """Return the string whose bytes in UTF-8 `e` has, if there is one."""
+    e = strip_labels(e)
+    if isinstance(e, Conversion) and e.target == "bytes" and e.args[0].type.kind == "string":
+        return e.args[0] if e.args[0].type.byte_codec is None else None
+    return None
+
+
+def make_equality_key(e: Expr) -> Expr:
+    """Return the value by which GROUP BY, DISTINCT and PARTITION BY compare."""
+    if e.type.kind == "string":
+        return CollationKey(types.BINARY, (e,), collation=e.type.collation or CONNECTION_COLLATION, is_sorted=False)
+    return make_sort_key(e) if e.type.kind == "json" else e
+
+
+def make_sort_key(e: Expr) -> Expr:
+    return make_number(e) if e.type.kind == "string" and e.type.is_enum_or_set else make_text_sort_key(e)
+
+
+def make_text_sort_key(e: Expr) -> Expr:
+    """Return the key by which MIN and MAX compare. They take an ENUM for its text."""
+    if e.type.kind == "string":
+        return CollationKey(types.BINARY, (e,), collation=e.type.collation or CONNECTION_COLLATION, is_sorted=True)
+    return Conversion(types.BINARY, (e,), target="json_order") if e.type.kind == "json" else e
+
+
+def make_json(e: Expr) -> Expr:
+    return e if e.type.kind in ("json", "null") else Conversion(types.JSON, (e,), target="json")

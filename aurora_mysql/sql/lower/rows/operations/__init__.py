@@ -1,0 +1,1 @@
+"""Spells conversions and operators with the opcodes of the row executor."""
