@@ -26,31 +26,29 @@ from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.rules import RULES, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
-from aurora_mysql.sql.bind.string_mixes import find_refused_mix
+from aurora_mysql.sql.bind.string_mixes import find_literal_mix, find_refused_mix
 from aurora_mysql.sql.bound_tree.conversions import make_condition
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
-from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.builtins import find_function, select_names
 from aurora_mysql.sql.functions.column_coercion import is_internal_call
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
 from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS
 from aurora_mysql.sql.parse.tokens.keywords import word_set
-from aurora_mysql.sql.type_rules.collations import find_literal_conflict
 
 _SYMBOLS = {
     "add": "+", "sub": "-", "neg": "-", "mul": "*", "div": "/", "mod": "%", "intdiv": "DIV",
     "lt": "<", "lte": "<=", "gt": ">", "gte": ">=", "bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^",
 }  # fmt: skip
 #: MySQL refuses a geometry as an operand of these.
-_NUMERIC_OPERATIONS = _SYMBOLS.keys() | word_set("""
-    abs acos asin atan avg between ceiling conv cos cot degrees exp floor format greatest least ln log log10 log2 max
-    min point pow radians rand round sign sin sqrt std sum tan truncate
-""")
-#: The functions whose arguments have one common type.
-_UNIFYING = frozenset(("least", "greatest", "coalesce", "ifnull", "nullif"))
+_NUMERIC_OPERATIONS = {
+    *_SYMBOLS,
+    *word_set("avg between max min std sum"),
+    *select_names(lambda function: function.refuses_geometry),
+}
 
 
 class ExpressionBinder:
@@ -84,7 +82,7 @@ class ExpressionBinder:
     def _check_operands(self, e: Expr, operands: Sequence[Expr]) -> None:
         """Warn about the operands that MySQL refuses, and record the placeholders that it takes for numbers."""
         context = self.context
-        if operands[0].type.literal_charset and (conflict := find_literal_conflict(operands, e.operation)):
+        if operands[0].type.literal_charset and (conflict := find_literal_mix(e)):
             context.warn_extension(conflict)
         if e.operation in _NUMERIC_OPERATIONS and any(one.type.is_geometry for one in operands):
             context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, _SYMBOLS.get(e.operation, e.operation)))
@@ -109,7 +107,8 @@ class ExpressionBinder:
 
 def _note_numeric_placeholders(plan_ctx: PlanContext, node: Expr) -> None:
     """Record the placeholders among a node's operands whose siblings are all numbers, as MySQL's PREPARE does."""
-    if not isinstance(node, BoundCase | BoundArithmetic) and node.operation not in _UNIFYING:
+    function = FUNCTIONS.get(node.operation)
+    if not isinstance(node, BoundCase | BoundArithmetic) and (function is None or not function.unifies_types):
         return
     operands = node.results if isinstance(node, BoundCase) else node.operands
     others = [e for e in operands if not e.is_placeholder and e.type.kind != "null"]

@@ -27,6 +27,7 @@ from aurora_mysql.sql.bound_tree.groups import Groups, make_group_term
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, RepeatedQuery
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
+from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.parse.trees import list_nodes
@@ -160,7 +161,7 @@ def _record_use(queries: QueryBinder, node: exp.Select, parent: Scope | None, se
 
 def _calls_random(node: exp.Select) -> bool:
     calls = (part for part in list_nodes(node) if type(part) is exp.Anonymous and not part.expressions)
-    return any(call_name(call) in ("rand", "uuid", "uuid_short") for call in calls)
+    return any(function is not None and function.is_random for function in map(find_function, calls))
 
 
 def _list_row_identity(scope: Scope) -> Sequence[Expr]:

@@ -25,6 +25,7 @@ from aurora_mysql.sql.bound_tree.queries import Select, SeparateQuery
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import SuppliedSource
+from aurora_mysql.sql.functions.builtins import select_names
 from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.dependencies import STATE, Dependencies, list_parts
@@ -39,7 +40,7 @@ STATEFUL_READ = MetaKey[bool]("stateful_read")
 #: A key in the meta of a placeholder node: the `SuppliedValue` that it stands for.
 OUTER_VALUE = MetaKey[SuppliedValue]("outer_value")
 #: These operations evaluate only some of their operands.
-_LAZY_OPERATIONS = frozenset(("and", "or", "case", "if", "coalesce", "ifnull", "elt"))
+_LAZY_OPERATIONS = {"and", "or", "case", *select_names(lambda function: function.is_lazy)}
 #: The nodes of a subquery that read the enclosing query's row, with their bound nodes.
 OuterReads = Sequence[tuple[exp.Expression, Expr]]
 

@@ -9,35 +9,24 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import GroupConcat
 from aurora_mysql.sql.bound_tree.operators import BoundCase
+from aurora_mysql.sql.functions.builtins import is_lazy
+from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS
 from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.type_rules.collations import find_literal_conflict
 
-_ALL = slice(None)
-#: For each function, the argument whose character set decides, and the arguments that are converted to it.
-_CONVERTED = {
-    "locate": (1, slice(1)),
-    **dict.fromkeys(("instr", "substring_index", "trim"), (0, slice(1, 2))),
-    **dict.fromkeys(("replace", "field"), (0, slice(1, None))),
-    **dict.fromkeys(("lpad", "rpad"), (0, slice(2, 3))),
-    "insert": (0, slice(3, 4)),
-}
-#: The arguments of each operation that need one common collation.
-_COMBINED = {
-    **dict.fromkeys(word_set("concat concat_ws coalesce ifnull strcmp eq neq lt lte gt gte"), _ALL),
-    **dict.fromkeys(("if", "elt", "make_set"), slice(1, None)),
-    "export_set": slice(1, 4),
-}
-_CHOOSING = word_set("coalesce ifnull if elt")
+#: The operands of each operator that need one common collation.
+_COMBINED = {**dict.fromkeys(word_set("eq neq lt lte gt gte"), ALL), "if": slice(1, None)}
 _SHOWN_BYTES = 6
 
 
 def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     """Return MySQL's error for the string operands of `e`, if their types and hexadecimal literals imply one."""
-    if e.operation in _CONVERTED:
-        position, converted = _CONVERTED[e.operation]
-        t = e.args[position].type
+    function = FUNCTIONS.get(e.operation)
+    if function is not None and (conversion := function.converts) is not None:
+        t = e.args[conversion.to].type
         if t.kind != "string" or (e.operation == "field" and not all(arg.type.textual for arg in e.args)):
             return None
-        return _find_unconvertible(e.args[converted], t.charset or connection_charset)
+        return _find_unconvertible(e.args[conversion.arguments], t.charset or connection_charset)
     operands = _list_combined(e)
     if any(one.type.has_bytes and one.operation not in ("literal", "introducer") for one in operands):
         return None
@@ -49,10 +38,19 @@ def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     columns = [one for one in columns if one.origin.relation.table is not None]
     if e.type.conflict and len(columns) == len(texts) == 2 and texts[0].type.charset != texts[1].type.charset:
         return _find_conflict(columns, "IMPLICIT", e.operation)
-    if explicit or not columns or isinstance(e, BoundCase | GroupConcat) or e.operation in _CHOOSING:
+    is_choice = isinstance(e, BoundCase) or e.operation == "if" or is_lazy(e.operation)
+    if explicit or not columns or is_choice or isinstance(e, GroupConcat):
         return None  # MySQL doesn't check the bytes of these operands.
     charsets = {one.type.charset for one in texts if one.type.collation}
     return _find_unconvertible(operands, charsets.pop() or "binary") if len(charsets) == 1 else None
+
+
+def find_literal_mix(e: Expr) -> MySQLError | None:
+    """Return MySQL's error for literals of incompatible character sets among the operands of `e`."""
+    conversion = FUNCTIONS[e.operation].converts if e.operation in FUNCTIONS else None
+    if conversion is not None and conversion.includes_literals:
+        return None
+    return find_literal_conflict(e.operands, e.operation)
 
 
 def find_malformed_literal(data: bytes, charset: str) -> MySQLError | None:
@@ -70,7 +68,8 @@ def _list_combined(e: Expr) -> Sequence[Expr]:
         return e.results
     if isinstance(e, GroupConcat):
         return list(map(get_written, e.args[: e.width]))
-    return e.operands[_COMBINED.get(e.operation, slice(0))]
+    combined = FUNCTIONS[e.operation].combines if e.operation in FUNCTIONS else _COMBINED.get(e.operation)
+    return () if combined is None else e.operands[combined]
 
 
 def _find_conflict(operands: Sequence[Expr], level: str, operation: str) -> MySQLError | None:

@@ -19,7 +19,7 @@ from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.lengths import TrimmedItem
+from aurora_mysql.sql.type_rules.lengths import DEFAULT_RULES, TrimmedItem
 from aurora_mysql.sql.type_rules.nullability import is_nullable
 from aurora_mysql.sql.type_rules.typed import MISSING
 
@@ -71,14 +71,13 @@ class ItemTrimmer:
         operands = (
             e.results if isinstance(e, BoundCase) else e.args[: e.width] if isinstance(e, BoundWindow) else e.operands
         )
+        rules = FUNCTIONS.get(name, DEFAULT_RULES)
         if len(operands) > self._remaining:
-            return TrimmedItem(name if t.kind == "bool" else "unknown", t), True
+            return TrimmedItem(name, t, rules=rules) if t.kind == "bool" else TrimmedItem("unknown", t), True
         args, nullables = zip(*map(self.trim, operands), strict=True) if operands else ((), ())
         if isinstance(e, MixedIn):
             return TrimmedItem(name, t), e.has_null or nullables[0] or args[0].type.temporal
-        item, function = TrimmedItem(name, t, args), FUNCTIONS.get(name)
-        if function is not None:
-            item.length_rule = function.max_length
+        item = TrimmedItem(name, t, args, rules=rules)
         if isinstance(e, BoundCast):
             item.chars = e.length
             if e.target == "year":
@@ -90,7 +89,7 @@ class ItemTrimmer:
             item.unit = e.keywords[0]
         elif isinstance(e, FunctionCall) and e.replaces_literal:
             return item, False
-        return item, is_nullable(item, nullables, function is None or function.nullable)
+        return item, is_nullable(item, nullables)
 
 
 def _trim_literal(e: BoundLiteral) -> TrimmedItem:

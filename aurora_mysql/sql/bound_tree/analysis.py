@@ -6,12 +6,10 @@ from collections.abc import Sequence
 from dataclasses import fields
 from functools import cache
 
-from aurora_mysql.sql.bound_tree.calls import SessionValue
+from aurora_mysql.sql.bound_tree.calls import FunctionCall, SessionValue
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Parameter, RepeatedParameter
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
-
-RANDOM_FUNCTIONS = frozenset(("rand", "uuid", "uuid_short", "random_bytes"))
 
 
 def has_subquery(e: Expr) -> bool:
@@ -20,7 +18,7 @@ def has_subquery(e: Expr) -> bool:
 
 def is_random(e: Expr) -> bool:
     """Return True if each evaluation of `e` may give another value."""
-    return any(part.operation in RANDOM_FUNCTIONS or _draws_for_each_row(part) for part in e.walk())
+    return any(part.is_random if isinstance(part, FunctionCall) else _draws_for_each_row(part) for part in e.walk())
 
 
 def is_random_sequence(e: Expr) -> bool:

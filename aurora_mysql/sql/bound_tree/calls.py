@@ -46,6 +46,8 @@ class FunctionCall(Invocation):
     is_bytewise: bool = False
     #: The call stands for a hexadecimal literal, so it is never NULL.
     replaces_literal: bool = False
+    #: The call returns a random value.
+    is_random: bool = False
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

@@ -28,6 +28,7 @@ from aurora_mysql.sql.executor.list_padding import ListPadding
 from aurora_mysql.sql.executor.long_statements import try_apply_plan
 from aurora_mysql.sql.executor.long_views import find_long_views
 from aurora_mysql.sql.executor.planning_threads import PlanningThreads
+from aurora_mysql.sql.functions.builtins import FOLDABLE_NAMES
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
 from aurora_mysql.sql.parse.column_names import add_sized_columns, list_used_params
@@ -164,7 +165,7 @@ class Planning:
         if statement.sample is not None:
             return await self._plan_any(ctx, statement, ())
         if may_be_foldable(statement):
-            fold, chars = partial(try_fold, statement), statement.length
+            fold, chars = partial(try_fold, statement, FOLDABLE_NAMES), statement.length
             short = await self._threads.run(ctx, chars, fold) if chars > LONG_SQL_THRESHOLD else fold()
             if short is not None:
                 try:

@@ -2,24 +2,42 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from sqlglot import exp
 
 from aurora_mysql.sql.functions import documents, scalar, spatial  # noqa: F401
 from aurora_mysql.sql.functions.aggregates import AGGREGATE_SYNONYMS, is_aggregate_name
-from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS, Function, Volatility
+from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS, ByName, Function, Volatility
 
 __all__ = [
+    "FOLDABLE_NAMES",
     "FUNCTIONS",
     "SYNTAX_FUNCTIONS",
     "find_function",
     "is_builtin",
+    "is_lazy",
     "is_volatile_call",
     "printed_name",
+    "select_names",
     "volatility_of",
 ]
 
 #: Operators and clauses that are written like calls. The parser gives them node types of their own.
 _CALL_LIKE_KEYWORDS = frozenset(("cast", "convert", "exists", "group_concat", "if", "json_table", "position", "row"))
+
+
+def select_names(read: Callable[[Function], ByName]) -> frozenset[str]:
+    """Return the names, including aliases, under which a function has the property that `read` returns."""
+    names: set[str] = set()
+    for function in FUNCTIONS.values():
+        selected = read(function)
+        names.update(function.names if selected is True else selected or ())
+    return frozenset(names)
+
+
+#: The names under which deeply nested calls of a function are folded.
+FOLDABLE_NAMES = select_names(lambda function: function.folds)
 
 
 def find_function(node: exp.Expression) -> Function | None:
@@ -35,6 +53,11 @@ def is_builtin(name: str) -> bool:
     """Return True if a call of `name` is not a call of a stored function."""
     name = name.lower()
     return name in FUNCTIONS or name in _CALL_LIKE_KEYWORDS or is_aggregate_name(name)
+
+
+def is_lazy(name: str) -> bool:
+    """Return True if `name` (lower case) is a function that evaluates only some of its arguments."""
+    return name in FUNCTIONS and FUNCTIONS[name].is_lazy
 
 
 def printed_name(name: str) -> str:

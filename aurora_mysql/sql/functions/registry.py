@@ -9,6 +9,7 @@ DuckDB then calls the UDF `my_substring_index`, which is registered from the sam
 calls the function directly. Python defaults make arguments optional. A call costs microseconds per row, so common
 functions also have an `opcode` of the row executor and an `sql` template. `declare` adds a function without a body.
 
+Other modules read the fields of `Function` instead of keeping lists of function names.
 What a declaration can't express is registered under the function's first name: checks and row forms in
 `bind/functions/`, and DuckDB's SQL in `lower/duckdb/functions/`.
 
@@ -20,10 +21,10 @@ from __future__ import annotations
 import enum
 import inspect
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, cycle
-from typing import TypedDict, TypeVar, Unpack
+from typing import NamedTuple, TypedDict, TypeVar, Unpack
 
 from sqlglot import exp
 
@@ -32,14 +33,21 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.functions.parameters import Implicit, Parameter
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.lengths import LengthRule
+from aurora_mysql.sql.type_rules.column_rules import (
+    Arguments,
+    ColumnRules,
+    LengthRule,
+    Nullable,
+    ResultCharset,
+    ResultSource,
+)
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 from aurora_mysql.sql.udf.registry import udf
 
 #: The `max_args` of a variadic function.
 UNLIMITED = sys.maxsize
-#: Selections of arguments, for `compares`, `joins`, `bytewise` and `pins`.
+#: Selections of arguments, for properties such as `compares` and `joins`.
 ALL, FIRST = slice(None), slice(1)
 
 
@@ -55,6 +63,17 @@ class Volatility(enum.IntEnum):
     VOLATILE = enum.auto()
 
 
+class Conversion(NamedTuple):
+    """The `arguments` that MySQL converts to the character set of the argument at the position `to`."""
+
+    arguments: slice
+    to: int
+    #: MySQL converts literals too, so their character sets never conflict.
+    includes_literals: bool = True
+
+
+#: A property that a function has under all its names, under none, or under the listed ones.
+ByName = bool | tuple[str, ...]
 #: Derives the result type from the arguments.
 ReturnRule = Callable[[Sequence[Typed]], SqlType]
 
@@ -81,17 +100,17 @@ def same_string_or_binary(args: Sequence[Typed]) -> SqlType:
     return types.BINARY if args[0].type.kind == "binary" else SAME_STRING(args)
 
 
-def first_length(lengths: Sequence[int], _: Sequence[int]) -> int:
-    return lengths[0]
+def first_length(args: Arguments) -> int:
+    return args.chars[0]
 
 
-def unbounded_length(_: Sequence[int], __: Sequence[int]) -> int:
+def unbounded_length(_: Arguments) -> int:
     return UNBOUNDED_CHARS
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
-class Function:
-    """One built-in function."""
+class Function(ColumnRules):
+    """One built-in function. Its base class has the nullability, length and character set of a result column."""
 
     #: Lower case. View definitions print the first name.
     names: tuple[str, ...]
@@ -103,30 +122,63 @@ class Function:
     implicit: tuple[Implicit, ...] = ()
     #: sqlglot node types that are calls of this function, with the keys of their arguments.
     syntax: Mapping[type[exp.Expression], tuple[str, ...]] = field(default_factory=dict)
+    #: MySQL's grammar knows its arguments, so a wrong number of them is a syntax error.
+    is_keyword: ByName = False
     #: Not all arguments are expressions, so a rule binds the call from its syntax tree.
     is_special: bool = False
     #: The arguments whose values become a part of the plan if they are literals. Rules read them as `constant`.
     pins: slice | Callable[[Sequence[Expr]], Sequence[Typed]] | None = None
+    #: It needs the values of its arguments during planning, also those of a stored program's variables.
+    needs_constants: bool = False
+    #: The arguments have one common type, which a placeholder among them takes.
+    unifies_types: bool = False
+    #: MySQL refuses a geometry as an argument.
+    refuses_geometry: bool = False
+    #: The leading arguments that MySQL refuses unless they are JSON or text.
+    documents: slice | None = None
 
     #: None if a bind rule derives the type.
     returns: SqlType | ReturnRule | None = None
-    #: The maximum length of a string result, for the column types of views and CREATE TABLE ... SELECT.
-    max_length: int | LengthRule | None = None
-    #: A callable derives it from the nullability of the arguments.
-    nullable: bool | Callable[[Iterable[bool]], bool] = True
+    #: Short arguments can give a long string, so joining such results needs a size guard. A callable decides per call.
+    may_be_long: bool | Callable[[Sequence[Typed]], bool] = False
     #: The result may be one of the arguments, unconverted: an ENUM member or a JSON value, for example.
     passes_argument: bool = False
+
     #: The arguments whose collations must be compatible, and those that determine the result's collation together.
     compares: slice | None = None
     joins: slice | None = None
+    #: MySQL refuses some mixes of character sets that are combined as Unicode here. These two give them a warning:
+    #: the arguments that need one common collation in MySQL, and those that it converts.
+    combines: slice | None = None
+    converts: Conversion | None = None
     #: If these arguments combine as a binary string, the function works on the bytes of all its `STRING` arguments.
     bytewise: slice | None = None
+    #: It works on the bytes of a binary string although it is not `bytewise`. Other functions read those as UTF-8.
+    keeps_binary: bool = False
     #: The result has only characters of the first argument, so that column's letter case statistics apply to it.
     keeps_characters: bool = False
+    #: It shows a string's character set or bytes, and doesn't pass the string on.
+    inspects_string: bool = False
+
     #: A callable derives the volatility from the number of arguments.
     volatility: Volatility | Callable[[int], Volatility] = Volatility.IMMUTABLE
     #: MySQL accepts it in a generated column although it is not immutable.
     generated_column_exception: bool = False
+    #: It is volatile because it returns a random value.
+    is_random: bool = False
+    #: It reads only what the binary log records: a statement's time, time zone and default database.
+    is_replication_safe: bool = False
+    #: The result depends on time zone settings, which may differ on a replica.
+    reads_time_zone: bool = False
+    #: As the whole condition of a CHECK constraint, it gives a warning, because MySQL refuses a value there.
+    warns_as_check: ByName = False
+    #: MySQL accepts it in the default of a column.
+    allowed_in_default: bool = True
+    #: It evaluates only the arguments that it needs.
+    is_lazy: bool = False
+    #: Deeply nested calls may run as a loop: it has no side effect, always evaluates its first argument, and can return
+    #: a value of that type.
+    folds: ByName = False
 
     #: MySQL's result for coerced arguments.
     evaluate: Callable[..., Value] | None = None
@@ -203,13 +255,35 @@ class CommonProperties(TypedDict, total=False):
     syntax: Mapping[type[exp.Expression], tuple[str, ...]]
     pins: slice | Callable[[Sequence[Expr]], Sequence[Typed]] | None
     max_length: int | LengthRule | None
-    nullable: bool | Callable[[Iterable[bool]], bool]
+    nullable: Nullable
+    length_argument: int | None
+    source: ResultSource
+    shifts_date: bool
+    display_width: int | None
+    charset: ResultCharset
+    is_keyword: ByName
+    needs_constants: bool
+    unifies_types: bool
+    refuses_geometry: bool
+    documents: slice | None
+    may_be_long: bool | Callable[[Sequence[Typed]], bool]
     passes_argument: bool
     compares: slice | None
     joins: slice | None
+    combines: slice | None
+    converts: Conversion | None
     bytewise: slice | None
+    keeps_binary: bool
     keeps_characters: bool
+    inspects_string: bool
     generated_column_exception: bool
+    is_random: bool
+    is_replication_safe: bool
+    reads_time_zone: bool
+    warns_as_check: ByName
+    allowed_in_default: bool
+    is_lazy: bool
+    folds: ByName
     handles_null: bool
     slow: bool
     opcode: Opcode | None

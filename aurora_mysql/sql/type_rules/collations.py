@@ -30,8 +30,6 @@ CONNECTION_COLLATION = "utf8mb4_0900_ai_ci"
 #: literals and non-strings.
 EXPLICIT, NONE, IMPLICIT, SYSCONST, COERCIBLE = range(5)
 _NAMES = {EXPLICIT: "EXPLICIT", NONE: "NONE", IMPLICIT: "IMPLICIT", SYSCONST: "SYSCONST", COERCIBLE: "COERCIBLE"}
-#: These functions convert their other operands to the character set of the searched string.
-_CONVERTS_OPERANDS = frozenset(("locate", "instr", "field", "replace", "trim"))
 
 
 def _is_plain_literal(e: Typed) -> bool:
@@ -150,7 +148,7 @@ def check_mix(settings: SessionSettings, operands: Sequence[Typed], operation: s
 def find_literal_conflict(operands: Sequence[Typed], operation: str) -> MySQLError | None:
     """Return MySQL's error for literals of incompatible character sets, which are combined as Unicode here."""
     charsets = [e.type.literal_charset for e in operands]
-    if operation in _CONVERTS_OPERANDS or operation.startswith("json"):
+    if operation.startswith("json"):
         return None
     if len(set(charsets)) < 2 or None in charsets or any(e.type.collation for e in operands):
         return None

@@ -20,14 +20,8 @@ from aurora_mysql.sql.result_types import (
     from_type,
 )
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.lengths import (
-    CHOICES,
-    DATE_ARITHMETIC,
-    PASS_FIRST,
-    Lengths,
-    TrimmedItem,
-    get_bytes_per_char,
-)
+from aurora_mysql.sql.type_rules.column_rules import ResultSource
+from aurora_mysql.sql.type_rules.lengths import Lengths, TrimmedItem, get_bytes_per_char
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A longer expression becomes a TEXT or a BLOB column, as in MySQL.
@@ -44,10 +38,10 @@ def find_sources(e: TrimmedItem) -> list[ColumnType] | None:
     """Return the declared types of the columns whose values `e` returns, or None if it may return anything else."""
     if e.type.kind == "null":
         return []
-    if e.operation == "derived" or (e.operation not in CHOICES and e.operation not in PASS_FIRST):
+    if e.operation == "derived" or e.source is ResultSource.NONE:
         return [e.type.declared] if e.type.declared is not None else None
     sources: list[ColumnType] = []
-    for operand in e.args if e.operation in CHOICES else e.args[:1]:
+    for operand in e.args if e.source is ResultSource.ANY_ARGUMENT else e.args[:1]:
         if (found := find_sources(operand)) is None:
             return None
         sources += found
@@ -78,7 +72,7 @@ def define_column(name: str, e: TrimmedItem, t: SqlType, lengths: Lengths) -> Re
             column.collation_id, column.length_bytes, column.decimals = UTF8_COLLATION_ID, _MAX_LENGTH - 3, NOT_FIXED
             column.flags &= ~BLOB
     elif t.temporal:
-        if e.operation in ("min", "max", "case", "coalesce", "ifnull", "greatest", "least"):
+        if e.operation in ("min", "max") or e.is_choice:
             column.collation_id, column.length_bytes = UTF8_COLLATION_ID, 4 * column.length_bytes
             column.flags &= ~BINARY
     elif t.numeric and t.kind != "bit" and not column.flags & ZEROFILL:
@@ -101,7 +95,7 @@ def _set_string_length(column: ResultColumn, e: TrimmedItem, t: SqlType, lengths
     if e.operation == "group_concat" and chars > MAX_VARCHAR_CHARS:
         column.type_code, column.length_bytes = _LONG_BLOB, min(size_bytes * width, _MAX_LENGTH)
     elif size_bytes > TEXT_BYTES["text"] or column.type_code == _BLOB:
-        if e.operation in CHOICES or e.operation in PASS_FIRST or t.declared is not None:
+        if e.source is not ResultSource.NONE or t.declared is not None:
             column.type_code = _BLOB
         else:
             column.type_code = _MEDIUM_BLOB if size_bytes <= TEXT_BYTES["mediumtext"] else _LONG_BLOB
@@ -110,7 +104,7 @@ def _set_string_length(column: ResultColumn, e: TrimmedItem, t: SqlType, lengths
         column.length_bytes = min(size_bytes * width, _MAX_LENGTH)
     else:
         column.length_bytes = chars * width
-        if e.operation in DATE_ARITHMETIC:
+        if e.shifts_date:
             column.type_code = _STRING
         elif not column.flags & (ENUM | SET) and t.declared is None:
             sources = find_sources(e)

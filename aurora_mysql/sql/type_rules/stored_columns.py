@@ -10,7 +10,8 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
-from aurora_mysql.sql.type_rules.lengths import CHOICES, Lengths, TrimmedItem, get_bytes_per_char
+from aurora_mysql.sql.type_rules.column_rules import ResultCharset
+from aurora_mysql.sql.type_rules.lengths import Lengths, TrimmedItem, get_bytes_per_char
 from aurora_mysql.sql.type_rules.result_columns import (
     INTEGER_TYPES,
     MAX_VARCHAR_CHARS,
@@ -23,12 +24,6 @@ from aurora_mysql.sql.type_rules.types import SqlType
 #: A longer integer becomes a BIGINT column. A function's result in a table may be one character longer.
 _MAX_INT_CHARS = 9
 _BIGINT_DIGITS = 18
-_SYSTEM_STRINGS = frozenset(("uuid", "user", "current_user", "session_user", "system_user", "charset", "collation"))
-#: Functions that have the character set of their first argument, which is binary for NULL.
-_TYPED_BY_FIRST = frozenset((
-    "trim", "ltrim", "rtrim", "substring_index", "replace", "insert", "lpad", "rpad", "left", "right", "substr",
-    "upper", "lower", "reverse", "repeat", "soundex",
-))  # fmt: skip
 _ZERO_VALUES = {
     "date": "0000-00-00", "time": "00:00:00", "datetime": "0000-00-00 00:00:00", "timestamp": "0000-00-00 00:00:00",
     "char": "", "varchar": "", "binary": "", "varbinary": "",
@@ -138,12 +133,12 @@ def _merge_integer_types(sources: Sequence[ColumnType]) -> ColumnType | None:
 
 
 def _choose_string_type(e: TrimmedItem, t: SqlType, connection: str) -> ColumnType:
-    is_ascii = all(isinstance(one.value, str) and one.value.isascii() for one in _list_inputs(e, ()))
+    is_ascii = all(isinstance(one.value, str) and one.value.isascii() for one in _list_inputs(e))
     chars = (Lengths(None, connection.partition("_")[0]) if is_ascii else Lengths()).chars(e)
-    if e.operation in CHOICES - {"union"} and any(source.name in TEXT_BYTES for source in find_sources(e) or ()):
+    if e.is_choice and any(source.name in TEXT_BYTES for source in find_sources(e) or ()):
         chars = types.UNBOUNDED_CHARS
     result, base, width = ColumnType("varbinary"), "blob", 1
-    if t.kind == "string" and not (e.operation in _TYPED_BY_FIRST and e.args[0].type.kind == "null"):
+    if t.kind == "string" and not (e.rules.charset is ResultCharset.FIRST and e.args[0].type.kind == "null"):
         collation = t.collation or _choose_collation(e, t, connection)
         charset = collation.partition("_")[0]
         result = ColumnType("varchar", charset=charset, collation=collation)
@@ -156,21 +151,21 @@ def _choose_string_type(e: TrimmedItem, t: SqlType, connection: str) -> ColumnTy
 
 def _choose_collation(e: TrimmedItem, t: SqlType, connection: str) -> str:
     """Return the collation of a string that has none from a column, unless its character set could lose a value."""
-    if e.operation in _SYSTEM_STRINGS:
+    if e.rules.charset is ResultCharset.SYSTEM:
         return "utf8mb3_general_ci"
     own = connection.partition("_")[0]
     charset = t.literal_charset or own
-    inputs = _list_inputs(e, ("hex", "to_base64", "md5", "sha1", "sha2"))
+    inputs = _list_inputs(e, skipped=ResultCharset.ASCII)
     if charset != "utf8mb4" and (charset == "binary" or not all(_fits(one, charset) for one in inputs)):
         return CONNECTION_COLLATION
     return connection if charset == own and e.operation != "introducer" else CHARSETS[charset].default_collation
 
 
-def _list_inputs(e: TrimmedItem, skipped: Sequence[str]) -> Iterator[TrimmedItem]:
-    """Yield the strings from which `e` is computed, except below the `skipped` operations."""
+def _list_inputs(e: TrimmedItem, skipped: ResultCharset | None = None) -> Iterator[TrimmedItem]:
+    """Yield the strings from which `e` is computed, except below functions with the rule `skipped`."""
     pending, seen = [e], {e}
     while pending:
-        if (item := pending.pop()).type.textual and item.operation not in skipped:
+        if (item := pending.pop()).type.textual and item.rules.charset is not skipped:
             if not item.args or item.type.collation or item.type.kind != "string":
                 yield item
             pending += [operand for operand in item.args if operand not in seen]

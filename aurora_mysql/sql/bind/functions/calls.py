@@ -16,8 +16,8 @@ from aurora_mysql.sql.bind.rules import SyntaxRule
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.functions.builtins import select_names
 from aurora_mysql.sql.functions.registry import FUNCTIONS, Function, Rules, Volatility
-from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
@@ -37,13 +37,7 @@ BindRule = Callable[[Binder, FunctionCall], Expr | None]
 binds_syntax = Rules[SyntaxRule]()
 binds_call = Rules[BindRule]()
 
-#: MySQL's grammar knows the arguments of these functions, so a wrong number of them is a syntax error.
-_KEYWORD_FUNCTIONS = word_set("""
-    ADDDATE ASCII CHARSET COALESCE COLLATION CURDATE CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP CURRENT_USER CURTIME
-    DATABASE DATE DATE_ADD DATE_SUB DAY FORMAT GET_FORMAT HOUR INSERT INTERVAL LEFT LOCALTIME LOCALTIMESTAMP MICROSECOND
-    MID MINUTE MOD MONTH NOW QUARTER REPEAT REPLACE REVERSE RIGHT ROW_COUNT SCHEMA SECOND SUBDATE SUBSTR SUBSTRING
-    SYSDATE TIME TIMESTAMP TIMESTAMPADD TIMESTAMPDIFF TRUNCATE USER UTC_DATE UTC_TIME UTC_TIMESTAMP WEEK YEAR
-""")
+_KEYWORD_FUNCTIONS = select_names(lambda function: function.is_keyword)
 
 
 def bind_function(binder: Binder, function: Function, node: exp.Expression, scope: Scope) -> Expr:
@@ -73,7 +67,7 @@ def bind_call(binder: Binder, function: Function, args: Sequence[Expr], name: st
     context, name = binder.context, name.lower() or function.names[0]
     _check_arity(function, len(args), name)
     operands: Sequence[Typed] = args if function.compares is None else list(map(as_searched, args))
-    e = FunctionCall(function.result_type(operands), args, operation=function.names[0])
+    e = FunctionCall(function.result_type(operands), args, operation=function.names[0], is_random=function.is_random)
     e.is_volatile = function.volatility_with(len(args)) is Volatility.VOLATILE
     if _mark_bytewise(function, e):
         return e
@@ -109,7 +103,7 @@ def make_call(name: str, t: SqlType, args: Sequence[Expr], /, *keywords: Value, 
 
 def _check_arity(function: Function, count: int, name: str) -> None:
     if not function.accepts(count):
-        if name.upper() in _KEYWORD_FUNCTIONS:
+        if name.lower() in _KEYWORD_FUNCTIONS:
             raise mysql_error(ER.PARSE_ERROR, ")", 1)
         raise mysql_error(
             ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT,

@@ -21,7 +21,7 @@ from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.json import VALUE_STRING, make_range_error
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.json_arguments import DOCUMENT_COUNTS, list_refusals
+from aurora_mysql.sql.type_rules.json_arguments import list_refusals
 
 
 @binds_syntax(WITH_CLAUSES)
@@ -80,9 +80,11 @@ def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) 
     return None
 
 
-@binds_call(*DOCUMENT_COUNTS)
+@binds_call(*(function.names[0] for function in FUNCTIONS.values() if function.documents is not None))
 def _warn_about_documents(binder: Binder, e: FunctionCall) -> None:
-    for error in list_refusals(e.operation, [arg.type for arg in e.args]):
+    documents = FUNCTIONS[e.operation].documents
+    assert documents is not None
+    for error in list_refusals(e.operation, [arg.type for arg in e.args[documents]]):
         binder.context.warn_extension(error)
     if e.operation == "json_search" and len(e.args) > 3:
         escape = binder.context.pin(e.args[3])

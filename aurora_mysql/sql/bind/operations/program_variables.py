@@ -12,14 +12,14 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import needs_cast
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, SuppliedValue
+from aurora_mysql.sql.functions.builtins import select_names
 from aurora_mysql.sql.functions.column_coercion import find_variable
 from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.type_rules.program_variables import derive_variable_type
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal_text import read_moment
 
-#: These functions need to know their arguments while the statement is planned.
-_READS_CONSTANT = ("name_const", "sleep")
+_READS_CONSTANT = select_names(lambda function: function.needs_constants)
 
 
 def bind_program_variable(binder: Binder, node: exp.Expression, declared: ColumnType, scope: Scope) -> Expr:

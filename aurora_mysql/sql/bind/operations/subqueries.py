@@ -24,7 +24,7 @@ from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource
 from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, RowItem, Scalar
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
-from aurora_mysql.sql.functions.builtins import is_volatile_call
+from aurora_mysql.sql.functions.builtins import is_lazy, is_volatile_call
 from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
@@ -202,7 +202,7 @@ def _is_conditional(node: exp.Expression) -> bool:
     """Return True if an enclosing expression may not need the value of `node`."""
     parent = node.parent
     while isinstance(parent, exp.Subquery) or not (parent is None or isinstance(parent, exp.Query)):
-        is_choice = isinstance(parent, exp.Anonymous) and call_name(parent) in ("coalesce", "ifnull", "elt")
+        is_choice = isinstance(parent, exp.Anonymous) and is_lazy(call_name(parent))
         if isinstance(parent, exp.Case | exp.If | exp.Or) or is_choice:
             return True
         parent = parent.parent

@@ -24,6 +24,7 @@ from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.functions.builtins import select_names
 from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
@@ -35,8 +36,7 @@ from aurora_mysql.sql.udf.numeric import leading_number
 #: The digits before the point of a DECIMAL user variable whose value is not known yet.
 _VARIABLE_DIGITS = 20
 _SECONDS = types.fixed_double(6)
-#: Functions that show a string's character set or bytes, and don't pass the string on.
-_READS_CHARSET = frozenset(("charset", "collation", "hex", "length", "octet_length", "bit_length"))
+_READS_CHARSET = select_names(lambda function: function.inspects_string)
 
 
 def bind_session_value(

@@ -8,7 +8,7 @@ from decimal import Decimal
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.sql.functions.parameters import DOCUMENT
-from aurora_mysql.sql.functions.registry import builtin
+from aurora_mysql.sql.functions.registry import FIRST, builtin
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.json import parse_argument
 
@@ -16,12 +16,12 @@ from aurora_mysql.sql.udf.json import parse_argument
 _MAX_SMALL_BYTES = 0xFFFF
 
 
-@builtin("json_storage_size", args=(DOCUMENT,), returns=types.INT)
+@builtin("json_storage_size", args=(DOCUMENT,), returns=types.INT, documents=FIRST)
 def json_storage_size(document: str) -> int:
     return 1 + _value_bytes(parse_argument(document, 1, "json_storage_size"))
 
 
-@builtin("json_storage_free", args=(DOCUMENT,), returns=types.INT)
+@builtin("json_storage_free", args=(DOCUMENT,), returns=types.INT, documents=FIRST)
 def json_storage_free(document: str) -> int:
     """Return 0 for a valid document: an update rewrites the whole document, so it never leaves a gap."""
     parse_argument(document, 1, "json_storage_free")

@@ -12,13 +12,14 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import UNSIGNED
 from aurora_mysql.sql.functions.registry import builtin
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.udf.registry import udf
 
 _OPERATORS = {"&": operator.and_, "|": operator.or_, "^": operator.xor}
 _INVERTED_BYTES = bytes(reversed(range(256)))
 
 
-@builtin("bit_count", args=(UNSIGNED,), returns=types.INT)
+@builtin("bit_count", args=(UNSIGNED,), returns=types.INT, nullable=Nullable.IF_ANY, folds=True)
 def bit_count(bits: int) -> int:
     return bits.bit_count()
 

@@ -12,6 +12,7 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.registry import FIRST, Volatility, declare, special
 from aurora_mysql.sql.functions.scalar.temporal_conversion import list_strings
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
@@ -39,15 +40,23 @@ def _current(
     *names: str,
     utc: bool = False,
     volatility: Volatility = Volatility.STABLE,
-    nullable: bool = True,
 ) -> None:
     """Register a function that returns the statement's start time as a `kind`: datetime, date or time."""
     arity, returns = 0 if kind == "date" else (0, 1), partial(_derive_current_type, kind)
-    declare(*names, arity=arity, returns=returns, pins=FIRST, volatility=volatility, nullable=nullable)
+    declare(
+        *names,
+        arity=arity,
+        returns=returns,
+        is_keyword=True,
+        pins=FIRST,
+        volatility=volatility,
+        nullable=Nullable.NEVER,
+        is_replication_safe=volatility is Volatility.STABLE,
+    )
     READS_UTC[names[0]] = utc
 
 
-_current("datetime", "now", "current_timestamp", "localtime", "localtimestamp", nullable=False)
+_current("datetime", "now", "current_timestamp", "localtime", "localtimestamp")
 _current("datetime", "sysdate", volatility=Volatility.VOLATILE)
 _current("datetime", "utc_timestamp", utc=True)
 _current("date", "curdate", "current_date")
@@ -77,6 +86,9 @@ declare(
     returns=_derive_seconds_type,
     pins=list_strings,
     volatility=lambda count: Volatility.IMMUTABLE if count else Volatility.STABLE,
+    nullable=Nullable.UNLESS_TEMPORAL,
+    is_replication_safe=True,
+    reads_time_zone=True,
 )
-declare("from_unixtime", arity=(1, 2), returns=_derive_local_type)
+declare("from_unixtime", arity=(1, 2), returns=_derive_local_type, reads_time_zone=True)
 special("at time zone", syntax={exp.AtTimeZone: ("this",)})

@@ -19,10 +19,10 @@ from aurora_mysql.sql.functions.registry import (
     Volatility,
     builtin,
     declare,
-    first_length,
     unbounded_length,
 )
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Arguments, Nullable, ResultCharset
 from aurora_mysql.sql.udf import size_guard
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
@@ -33,21 +33,28 @@ _BASE64_CHUNK_BYTES = 57 * 4096
 _AES_BLOCK_BYTES = 16
 
 
-@builtin("md5", args=(BYTES,), returns=types.STRING, max_length=32, sql="md5({0})")
+_digest = partial(builtin, returns=types.STRING, charset=ResultCharset.ASCII, folds=True)
+
+
+@_digest("md5", args=(BYTES,), max_length=32, sql="md5({0})", nullable=Nullable.IN_STRICT_MODE)
 def md5(data: bytes) -> str:
     return hashlib.md5(data, usedforsecurity=False).hexdigest()
 
 
-@builtin("sha1", "sha", args=(BYTES,), returns=types.STRING, max_length=40, sql="sha1({0})")
+@_digest("sha1", "sha", args=(BYTES,), max_length=40, sql="sha1({0})", nullable=Nullable.IN_STRICT_MODE)
 def sha1(data: bytes) -> str:
     return hashlib.sha1(data, usedforsecurity=False).hexdigest()
 
 
-@builtin(
+def _sha2_length(args: Arguments) -> int:
+    bits = args.read_integer(1)
+    return (bits or 256) // 4 if bits in (0, 224, 256, 384, 512) else 128
+
+
+@_digest(
     "sha2",
     args=(BYTES, INT),
-    returns=types.STRING,
-    max_length=128,
+    max_length=_sha2_length,
     udf="my_sha2",
     sql="CASE WHEN {1} IN (0, 256) THEN sha256({0}) ELSE my_sha2({0}, {1}) END",
 )
@@ -55,12 +62,22 @@ def sha2(data: bytes, bits: int) -> str | None:
     return hashlib.new(_SHA2_NAMES[bits], data).hexdigest() if bits in _SHA2_NAMES else None
 
 
-@builtin("crc32", args=(BYTES,), returns=types.UINT)
+@builtin("crc32", args=(BYTES,), returns=types.UINT, nullable=Nullable.IF_ANY, display_width=10, folds=True)
 def crc32(data: bytes) -> int:
     return zlib.crc32(data)
 
 
-@builtin("hex", args=(BYTES,), returns=types.STRING, max_length=lambda lengths, counts: 8 * lengths[0], has_udf=False)
+@builtin(
+    "hex",
+    args=(BYTES,),
+    returns=types.STRING,
+    max_length=lambda args: 16 if args.types[0].numeric else 2 * args.first_bytes,
+    has_udf=False,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.ASCII,
+    may_be_long=lambda args: not args[0].type.numeric,
+    inspects_string=True,
+)
 def hex_(data: bytes) -> str:
     return data.hex().upper()
 
@@ -73,7 +90,13 @@ def _hex_of_double(value: float) -> str:
     return f"{int(value + (0.5 if value > 0 else -0.5)) % 2**64:X}"
 
 
-@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length, opcode=opcodes.String.UNHEX)
+@builtin(
+    "unhex",
+    args=(STRING,),
+    returns=types.BINARY,
+    max_length=lambda args: (args.chars[0] + 1) // 2,
+    opcode=opcodes.String.UNHEX,
+)
 def unhex(digits: str) -> bytes | None:
     try:
         return binascii.unhexlify("0" * (len(digits) % 2) + digits)
@@ -81,7 +104,19 @@ def unhex(digits: str) -> bytes | None:
         return None
 
 
-@builtin("to_base64", args=(BYTES, WARNINGS), returns=types.STRING)
+def _base64_length(args: Arguments) -> int:
+    chars = (args.first_bytes + 2) // 3 * 4
+    return chars + max(chars - 1, 0) // 76
+
+
+@builtin(
+    "to_base64",
+    args=(BYTES, WARNINGS),
+    returns=types.STRING,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.ASCII,
+    max_length=_base64_length,
+)
 def to_base64(data: bytes, warn: int) -> str | None:
     if is_too_long("to_base64", len(data) * 4 // 3, warn):
         return None
@@ -92,7 +127,7 @@ def to_base64(data: bytes, warn: int) -> str | None:
     return "\n".join(lines)
 
 
-@builtin("from_base64", args=(STRING,), returns=types.BINARY)
+@builtin("from_base64", args=(STRING,), returns=types.BINARY, max_length=lambda args: args.chars[0] * 3 // 4)
 def from_base64(encoded: str) -> bytes | None:
     digits = "".join(encoded.split())
     if len(digits) % 4 or digits.endswith("==="):
@@ -112,7 +147,7 @@ def _uncompressed_length(data: bytes) -> int:
     return int.from_bytes(data[:4], "little") & 0x3FFFFFFF if len(data) > 4 else 0
 
 
-builtin("uncompressed_length", args=(BYTES,), returns=types.INT)(_uncompressed_length)
+builtin("uncompressed_length", args=(BYTES,), returns=types.INT, display_width=10)(_uncompressed_length)
 
 
 @builtin("uncompress", args=(BYTES,), returns=types.BINARY, max_length=unbounded_length, slow=True)
@@ -132,7 +167,13 @@ def uncompress(data: bytes) -> bytes | None:
 
 
 @builtin(
-    "random_bytes", args=(INT,), returns=types.BINARY, volatility=Volatility.VOLATILE, generated_column_exception=True
+    "random_bytes",
+    args=(INT,),
+    returns=types.BINARY,
+    volatility=Volatility.VOLATILE,
+    is_random=True,
+    generated_column_exception=True,
+    max_length=1024,
 )
 def random_bytes(length: int) -> bytes:
     """Return cryptographically secure bytes. Raises 1690 unless `length` is 1 to 1024."""

@@ -8,8 +8,9 @@ from decimal import ROUND_HALF_UP, Decimal, localcontext
 
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
-from aurora_mysql.sql.functions.registry import builtin, declare, string_like, unbounded_length
+from aurora_mysql.sql.functions.registry import builtin, declare, string_like
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, find_locale, get_locale
 from aurora_mysql.sql.udf.registry import udf
@@ -28,6 +29,7 @@ NUMERAL = Parameter("VARCHAR")
     args=(NUMERAL, INT, INT),
     returns=types.STRING,
     max_length=65,
+    refuses_geometry=True,
 )
 def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     """Convert between bases, in 64 bits. A negative base makes its number signed."""
@@ -62,7 +64,15 @@ declare("bin", args=(NUMERAL,), returns=types.STRING, max_length=65, sql="my_con
 declare("oct", args=(NUMERAL,), returns=types.STRING, max_length=65, sql="my_conv({0}, 10, 8)")
 
 
-@builtin("format", args=(STRING, INT, STRING), returns=types.STRING)
+@builtin(
+    "format",
+    args=(STRING, INT, STRING),
+    returns=types.STRING,
+    nullable=Nullable.IN_STRICT_MODE,
+    refuses_geometry=True,
+    max_length=lambda args: args.chars[0] + args.chars[0] // 3 + 32,
+    is_keyword=True,
+)
 def format_(numeral: str, decimals: int, locale: str = "en_US") -> str:
     with localcontext() as exact:
         exact.prec = 400
@@ -88,7 +98,9 @@ def known_locale(name: str, session: int) -> str:
     joins=slice(1, None),
     bytewise=slice(1, None),
     handles_null=True,
-    nullable=any,
+    nullable=Nullable.IF_ANY_PART,
+    combines=slice(1, None),
+    max_length=lambda args: sum(args.chars[1:]) + len(args.chars) - 2,
 )
 def make_set(bits: int | None, *members: str | None) -> str | None:
     if bits is None:
@@ -102,7 +114,9 @@ def make_set(bits: int | None, *members: str | None) -> str | None:
     returns=string_like(slice(1, 2)),
     joins=slice(1, 4),
     bytewise=slice(1, 4),
-    max_length=unbounded_length,
+    max_length=lambda args: 64 * max(args.chars[1:3]) + 63 * (args.chars[3] if len(args.chars) > 3 else 1),
+    nullable=Nullable.IN_STRICT_MODE,
+    combines=slice(1, 4),
 )
 def export_set(bits: int, on: str, off: str, separator: str = ",", count: int = 64, warn: int = 0) -> str | None:
     count = min(max(count, 0), 64)
@@ -126,7 +140,7 @@ def _format_quantity(quantity: float, units: Sequence[tuple[str, float]], width:
     return f"{value:.2e} {name}" if abs(value) >= 100000 else f"{value:.2f} {name}"
 
 
-@builtin("format_bytes", args=(DOUBLE,), returns=types.STRING)
+@builtin("format_bytes", args=(DOUBLE,), returns=types.STRING, max_length=11)
 def format_bytes(size: float) -> str:
     return _format_quantity(size, _BYTE_UNITS, 4)
 
@@ -135,4 +149,4 @@ def format_duration_ps(picoseconds: float) -> str:
     return _format_quantity(picoseconds, _TIME_UNITS, 3)
 
 
-builtin("format_pico_time", args=(DOUBLE,), returns=types.STRING)(format_duration_ps)
+builtin("format_pico_time", args=(DOUBLE,), returns=types.STRING, max_length=11)(format_duration_ps)

@@ -32,6 +32,7 @@ from aurora_mysql.sql.parse.dialect import DEFAULT_OF
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Given the plan's context, returns the function that reads a value from a session.
@@ -74,37 +75,56 @@ def _current_role(plan_ctx: PlanContext) -> Callable[[SessionContext], Value]:
 
 
 _system_string = partial(_session_value, t=types.STRING, system=True)
-_system_string("database", "schema", reader=_session(lambda ctx: ctx.database or None))
-_system_string("user", "session_user", "system_user", reader=_session(lambda ctx: ctx.session_user))
-_system_string("current_user", reader=_session(lambda ctx: ctx.current_user))
-_system_string("version", reader=_variable("version"))
+_system_string(
+    "database",
+    "schema",
+    reader=_session(lambda ctx: ctx.database or None),
+    max_length=34,
+    is_replication_safe=True,
+    is_keyword=True,
+)
+_account = partial(_system_string, max_length=288, charset=ResultCharset.SYSTEM, allowed_in_default=False)
+_account("user", "session_user", "system_user", reader=_session(lambda ctx: ctx.session_user), is_keyword=("user",))
+_account("current_user", reader=_session(lambda ctx: ctx.current_user), is_keyword=True)
+_system_string("version", reader=_variable("version"), nullable=Nullable.NEVER, allowed_in_default=False)
 _session_value("aurora_version", t=types.STRING, reader=_variable("aurora_version"))
 _session_value("current_role", t=types.STRING, reader=_current_role)
-_session_value("connection_id", t=types.INT, reader=_session(lambda ctx: ctx.connection_id))
+_session_value("connection_id", t=types.INT, reader=_session(lambda ctx: ctx.connection_id), nullable=Nullable.NEVER)
 _session_value(
     "ps_current_thread_id",
     t=types.UINT,
     reader=_session(lambda ctx: ctx.connection_id),
     generated_column_exception=True,
 )
-_previous_count = partial(_session_value, t=types.INT, volatility=Volatility.SESSION_STATE)
-_previous_count("row_count", reader=_session(lambda ctx: ctx.row_count))
+_previous_count = partial(
+    _session_value, t=types.INT, volatility=Volatility.SESSION_STATE, nullable=Nullable.NEVER, allowed_in_default=False
+)
+_previous_count("row_count", reader=_session(lambda ctx: ctx.row_count), is_keyword=True)
 _previous_count("found_rows", reader=_session(lambda ctx: ctx.found_rows))
 
 
-@builtin("uuid_short", returns=types.UINT, volatility=Volatility.VOLATILE, sql="(hash(uuid()) >> 1)")
+@builtin(
+    "uuid_short",
+    returns=types.UINT,
+    volatility=Volatility.VOLATILE,
+    is_random=True,
+    sql="(hash(uuid()) >> 1)",
+    nullable=Nullable.NEVER,
+)
 def uuid_short() -> int:
     return int.from_bytes(os.urandom(8), "big") >> 1
 
 
 declare("roles_graphml", arity=0, volatility=Volatility.STABLE)
-declare("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True)
+declare("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True, allowed_in_default=False)
 declare(
     "last_insert_id",
     arity=(0, 1),
     returns=types.UINT,
     pins=FIRST,
     volatility=lambda count: Volatility.VOLATILE if count else Volatility.SESSION_STATE,
+    nullable=Nullable.IF_ANY,
+    allowed_in_default=False,
 )
 
 
@@ -115,31 +135,44 @@ def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
 
 
 _action = partial(declare, returns=types.INT, volatility=Volatility.VOLATILE)
-_action("benchmark", arity=2, args=(ANY, ANY), sql="CAST(0 AS BIGINT)")
-_action("sleep", arity=1, pins=FIRST)
+_action("benchmark", arity=2, args=(ANY, ANY), sql="CAST(0 AS BIGINT)", display_width=1)
+_action("sleep", arity=1, pins=FIRST, nullable=Nullable.NEVER, needs_constants=True)
 
 
-def declare_session_call(run: Callable[..., Awaitable[Value]], arity: int | tuple[int, int], *names: str) -> None:
+def declare_session_call(
+    run: Callable[..., Awaitable[Value]],
+    arity: int | tuple[int, int],
+    *names: str,
+    **properties: Unpack[CommonProperties],
+) -> None:
     """Register `run(services, ctx, *arguments)`, which returns an integer."""
-    _action(*names, arity=arity)
+    _action(*names, arity=arity, **properties)
     SESSION_CALLS[names[0]] = run
 
 
-def _lock_function(name: str, arity: int, call: Callable[..., Value]) -> None:
+def _lock_function(name: str, arity: int, call: Callable[..., Value], **properties: Unpack[CommonProperties]) -> None:
     """Register `call(engine, ctx, *arguments)`."""
 
     async def run(services: InstanceServices, ctx: SessionContext, *values: Value) -> Value:
         result = call(services.engine, ctx, *values)
         return await result if isinstance(result, Awaitable) else result
 
-    declare_session_call(run, arity, name)
+    declare_session_call(run, arity, name, **properties)
 
 
-_lock_function("get_lock", 2, named_locks.get_lock)
-_lock_function("release_lock", 1, named_locks.release_lock)
-_lock_function("release_all_locks", 0, named_locks.release_all_locks)
-_lock_function("is_free_lock", 1, lambda engine, ctx, name: named_locks.is_free_lock(engine, name))
-_lock_function("is_used_lock", 1, lambda engine, ctx, name: named_locks.is_used_lock(engine, name))
+_lock_function("get_lock", 2, named_locks.get_lock, display_width=1)
+_lock_function("release_lock", 1, named_locks.release_lock, display_width=1, allowed_in_default=False)
+_lock_function("release_all_locks", 0, named_locks.release_all_locks, allowed_in_default=False)
+_lock_function(
+    "is_free_lock",
+    1,
+    lambda engine, ctx, name: named_locks.is_free_lock(engine, name),
+    display_width=1,
+    allowed_in_default=False,
+)
+_lock_function(
+    "is_used_lock", 1, lambda engine, ctx, name: named_locks.is_used_lock(engine, name), allowed_in_default=False
+)
 special("default", DEFAULT_OF.lower())
 
 

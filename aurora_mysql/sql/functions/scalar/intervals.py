@@ -24,10 +24,10 @@ MAX_YEARS = 20_000
 #: A date that is valid in every month.
 SAFE_DATE = re.compile(r"[1-9][0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|1[0-9]|2[0-8])")
 
-special("adddate", "date_add", arity=2)
-special("subdate", "date_sub", arity=2)
-special("timestampadd", arity=3)
-special("timestampdiff", arity=3)
+special("adddate", "date_add", arity=2, shifts_date=True, is_keyword=True)
+special("subdate", "date_sub", arity=2, shifts_date=True, is_keyword=True)
+special("timestampadd", arity=3, shifts_date=True, is_keyword=True)
+special("timestampdiff", arity=3, is_keyword=True)
 
 
 def unit_name(node: Node) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from decimal import Decimal
 from functools import partial, reduce
 
@@ -16,9 +16,10 @@ from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
-from aurora_mysql.sql.functions.registry import builtin, declare, special
+from aurora_mysql.sql.functions.registry import ALL, FIRST, builtin, declare, first_length, special
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import BIGINT_CHARS, Arguments
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json import compare, json_quote, loads, order_key, parse_argument, parse_string
 from aurora_mysql.sql.udf.json_path import (
@@ -76,6 +77,8 @@ def json_array(*values: str | None) -> str:
     min_args=2,
     returns=types.JSON,
     pins=lambda args: args[1:] if len(args) == 2 and args[0].type.kind == "json" else (),
+    documents=FIRST,
+    folds=True,
 )
 def json_extract(document: str, *paths: str) -> str | None:
     root = parse_argument(document, 1, "json_extract")
@@ -85,7 +88,7 @@ def json_extract(document: str, *paths: str) -> str | None:
     return dump_json(matches if len(paths) > 1 or has_wildcard(paths[0]) else matches[0])
 
 
-@builtin("json_unquote", args=(STRING,), returns=JSON_STRING)
+@builtin("json_unquote", args=(STRING,), returns=JSON_STRING, documents=FIRST, max_length=first_length)
 def json_unquote(value: str) -> str:
     if len(value) < 2 or value[0] != '"' or value[-1] != '"':
         return value
@@ -100,12 +103,12 @@ _BIGINT_DIGITS = 18
 VALUE_STRING = SqlType("string", collation="utf8mb4_0900_bin", coercible=True)
 
 
-def _value_length(lengths: Sequence[int], _: Sequence[int]) -> int:
+def _value_length(args: Arguments) -> int:
     """MySQL reports 512 characters, but here a longer value is not cut."""
-    return max(512, 6 * sum(lengths))
+    return max(512, 6 * sum(args.chars))
 
 
-declare("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2), max_length=_value_length)
+declare("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2), max_length=_value_length, documents=FIRST)
 special(WITH_CLAUSES, max_length=_value_length)
 
 
@@ -144,10 +147,18 @@ def _find_in_text(document: str, path: str) -> list[JsonNode] | None:
         return None
 
 
-builtin("json_quote", args=(STRING,), returns=JSON_STRING, opcode=opcodes.Json.QUOTE)(json_quote)
+builtin(
+    "json_quote",
+    args=(STRING,),
+    returns=JSON_STRING,
+    opcode=opcodes.Json.QUOTE,
+    documents=FIRST,
+    may_be_long=True,
+    max_length=lambda args: 6 * args.chars[0] + 2,
+)(json_quote)
 
 
-@builtin("json_valid", args=(STRING,), returns=types.BOOL)
+@builtin("json_valid", args=(STRING,), returns=types.BOOL, display_width=BIGINT_CHARS)
 def json_valid(document: str) -> bool:
     try:
         parse_json(document)
@@ -156,7 +167,7 @@ def json_valid(document: str) -> bool:
     return True
 
 
-@builtin("json_length", args=(STRING, STRING), returns=types.INT)
+@builtin("json_length", args=(STRING, STRING), returns=types.INT, documents=FIRST)
 def json_length(document: str, path: str = "$") -> int | None:
     matches = find(parse_argument(document, 1, "json_length"), path)
     if not matches:
@@ -166,7 +177,7 @@ def json_length(document: str, path: str = "$") -> int | None:
     return len(matches[0]) if isinstance(matches[0], dict | list) else 1
 
 
-@builtin("json_depth", args=(STRING,), returns=types.INT)
+@builtin("json_depth", args=(STRING,), returns=types.INT, documents=FIRST)
 def json_depth(document: str) -> int:
     return _depth(parse_argument(document, 1, "json_depth"))
 
@@ -176,7 +187,7 @@ def _depth(value: JsonNode) -> int:
     return 1 + max(map(_depth, children), default=0)
 
 
-@builtin("json_keys", args=(STRING, STRING), returns=types.JSON)
+@builtin("json_keys", args=(STRING, STRING), returns=types.JSON, documents=FIRST)
 def json_keys(document: str, path: str = "$") -> str | None:
     matches = find(parse_argument(document, 1, "json_keys"), path)
     return dump_json(sorted(matches[0], key=_key_order)) if matches and isinstance(matches[0], dict) else None
@@ -188,7 +199,7 @@ _TYPE_NAMES = {
 }  # fmt: skip
 
 
-@builtin("json_type", args=(DOCUMENT,), returns=JSON_STRING, max_length=17)
+@builtin("json_type", args=(DOCUMENT,), returns=JSON_STRING, max_length=17, documents=FIRST)
 def json_type(document: str) -> str:
     value = parse_argument(document, 1, "json_type")
     if isinstance(value, TaggedString):
@@ -196,7 +207,7 @@ def json_type(document: str) -> str:
     return "UNSIGNED INTEGER" if isinstance(value, int) and value >= 2**63 else _TYPE_NAMES[type(value)]
 
 
-@builtin("json_pretty", args=(DOCUMENT,), returns=JSON_STRING)
+@builtin("json_pretty", args=(DOCUMENT,), returns=JSON_STRING, documents=FIRST)
 def json_pretty(document: str) -> str:
     return strip_tags(_indent(_sort_keys(parse_argument(document, 1, "json_pretty")), "\n"))
 
@@ -230,7 +241,13 @@ def _contains(target: JsonNode, candidate: JsonNode) -> bool:
     return _is_equal(target, candidate)
 
 
-@builtin("json_contains", args=(DOCUMENT, DOCUMENT, STRING), returns=types.BOOL)
+@builtin(
+    "json_contains",
+    args=(DOCUMENT, DOCUMENT, STRING),
+    returns=types.BOOL,
+    display_width=BIGINT_CHARS,
+    documents=slice(2),
+)
 def json_contains(document: str, candidate: str, path: str = "$") -> bool | None:
     matches = value_at(parse_argument(document, 1, "json_contains"), parse_simple_path(path))
     return _contains(matches[0], parse_argument(candidate, 2, "json_contains")) if matches else None
@@ -255,14 +272,22 @@ def _wants_all(mode: str, function: str) -> bool:
     return mode.lower() == "all"
 
 
-@builtin("json_contains_path", args=(STRING, STRING), rest=(STRING,), min_args=3, returns=types.BOOL)
+@builtin(
+    "json_contains_path",
+    args=(STRING, STRING),
+    rest=(STRING,),
+    min_args=3,
+    returns=types.BOOL,
+    display_width=BIGINT_CHARS,
+    documents=FIRST,
+)
 def json_contains_path(document: str, mode: str, *paths: str) -> bool:
     root = parse_argument(document, 1, "json_contains_path")
     quantifier = all if _wants_all(mode, "json_contains_path") else any
     return quantifier([find(root, path) for path in paths])
 
 
-@builtin("json_overlaps", args=(DOCUMENT, DOCUMENT), returns=types.BOOL, slow=True)
+@builtin("json_overlaps", args=(DOCUMENT, DOCUMENT), returns=types.BOOL, slow=True, documents=ALL)
 def json_overlaps(left: str, right: str) -> bool:
     first, second = parse_argument(left, 1, "json_overlaps"), parse_argument(right, 2, "json_overlaps")
     if isinstance(first, dict) and isinstance(second, dict):
@@ -278,7 +303,7 @@ def _as_array(value: JsonNode) -> list[JsonNode]:
     return value if isinstance(value, list) else [value]
 
 
-@_document_function("json_search", args=(DOCUMENT, STRING, STRING, STRING), rest=(STRING,), slow=True)
+@_document_function("json_search", args=(DOCUMENT, STRING, STRING, STRING), rest=(STRING,), slow=True, documents=FIRST)
 def json_search(
     document: str | None, mode: str | None, pattern: str | None, escape: str | None = "\\", *paths: str | None
 ) -> str | None:
@@ -306,10 +331,10 @@ def json_search(
     return dump_json(matches if wants_all and len(matches) > 1 else matches[0]) if matches else None
 
 
-def _modifier(name: str, modify: Callable[[JsonNode, str, JsonNode], JsonNode]) -> None:
+def _modifier(name: str, modify: Callable[[JsonNode, str, JsonNode], JsonNode], *, folds: bool = True) -> None:
     """Register a function of a document and pairs of a path and a value. `modify` returns the new root for one pair."""
 
-    @_document_function(name, args=(DOCUMENT,), rest=(STRING, JSON_VALUE), min_args=3)
+    @_document_function(name, args=(DOCUMENT,), rest=(STRING, JSON_VALUE), min_args=3, documents=FIRST, folds=folds)
     def evaluate(document: str | None, *pairs: str | None) -> str | None:
         if document is None or None in pairs[::2]:
             return None
@@ -338,10 +363,10 @@ _modifier("json_set", partial(assign, create=True, replace=True))
 _modifier("json_insert", partial(assign, create=True, replace=False))
 _modifier("json_replace", partial(assign, create=False, replace=True))
 _modifier("json_array_append", _array_append)
-_modifier("json_array_insert", _array_insert)
+_modifier("json_array_insert", _array_insert, folds=False)
 
 
-@builtin("json_remove", args=(DOCUMENT,), rest=(STRING,), min_args=2, returns=types.JSON)
+@builtin("json_remove", args=(DOCUMENT,), rest=(STRING,), min_args=2, returns=types.JSON, documents=FIRST, folds=True)
 def json_remove(document: str, *paths: str) -> str:
     root = parse_argument(document, 1, "json_remove")
     for path in paths:
@@ -363,7 +388,7 @@ def _merge(first: JsonNode, second: JsonNode) -> JsonNode:
     return [*_as_array(first), *_as_array(second)]
 
 
-@builtin("json_merge_preserve", "json_merge", rest=(DOCUMENT,), min_args=2, returns=types.JSON)
+@builtin("json_merge_preserve", "json_merge", rest=(DOCUMENT,), min_args=2, returns=types.JSON, documents=ALL)
 def json_merge_preserve(*documents: str) -> str:
     roots = (
         parse_argument(document, position, "json_merge_preserve") for position, document in enumerate(documents, 1)
@@ -383,7 +408,7 @@ def _patch(target: JsonNode, patch: JsonNode) -> JsonNode:
     return result
 
 
-@_document_function("json_merge_patch", rest=(DOCUMENT,), min_args=2)
+@_document_function("json_merge_patch", rest=(DOCUMENT,), min_args=2, documents=ALL, folds=True)
 def json_merge_patch(*documents: str | None) -> str | None:
     """A NULL makes the result NULL, unless a later patch is not an object and so replaces everything before it."""
     root, is_known = None, False

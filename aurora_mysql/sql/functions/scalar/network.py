@@ -10,6 +10,7 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, Parameter
 from aurora_mysql.sql.functions.registry import Volatility, builtin
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 
 _UUID = re.compile(r"\{?[0-9a-fA-F]{8}-?(?:[0-9a-fA-F]{4}-?){3}[0-9a-fA-F]{12}\}?")
 _OCTETS = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}")
@@ -43,14 +44,14 @@ def _pack_address(address: str) -> bytes | None:
         return None
 
 
-builtin("inet6_aton", args=(STRING,), returns=types.BINARY)(_pack_address)
+builtin("inet6_aton", args=(STRING,), returns=types.BINARY, max_length=16)(_pack_address)
 
 
 #: A binary string. Any other value, such as the text of an address, becomes NULL.
 PACKED_ADDRESS = Parameter("BLOB")
 
 
-@builtin("inet6_ntoa", args=(PACKED_ADDRESS,), returns=types.STRING)
+@builtin("inet6_ntoa", args=(PACKED_ADDRESS,), returns=types.STRING, max_length=39)
 def inet6_ntoa(data: bytes) -> str | None:
     """Format an address. Unlike Python, MySQL abbreviates a single zero group, and shows an embedded IPv4 address."""
     if len(data) != 16:
@@ -82,7 +83,16 @@ def is_ipv4_mapped(data: bytes) -> bool:
     return len(data) == 16 and data[:12] == _MAPPED_PREFIX
 
 
-@builtin("uuid", returns=types.STRING, max_length=36, volatility=Volatility.VOLATILE, sql="CAST(uuid() AS VARCHAR)")
+@builtin(
+    "uuid",
+    returns=types.STRING,
+    max_length=36,
+    volatility=Volatility.VOLATILE,
+    is_random=True,
+    sql="CAST(uuid() AS VARCHAR)",
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.SYSTEM,
+)
 def uuid_() -> str:
     return str(uuid.uuid4())
 

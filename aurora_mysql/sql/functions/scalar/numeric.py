@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.parameters import DOUBLE
 from aurora_mysql.sql.functions.registry import FIRST, Volatility, builtin, declare
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.numbers import derive_number_type, should_widen, wide, widen_type
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -25,12 +26,17 @@ from aurora_mysql.sql.udf.registry import udf
 _BIGINT_DIGITS = 18
 
 
-def _math_function(opcode: Opcode, compute: Callable[[float], float], domain: str = "") -> None:
+_math = partial(builtin, args=(DOUBLE,), returns=types.DOUBLE, refuses_geometry=True, folds=True)
+
+
+def _math_function(
+    opcode: Opcode, compute: Callable[[float], float], domain: str = "", nullable: Nullable = Nullable.ALWAYS
+) -> None:
     """Register a function of a DOUBLE that DuckDB has under the same name. It is NULL outside the SQL `domain`."""
     name = opcode.name
     sql = f"CASE WHEN {{0}} {domain} THEN {name}({{0}}) END" if domain else f"{name}({{0}})"
 
-    @builtin(name, args=(DOUBLE,), returns=types.DOUBLE, sql=sql, opcode=opcode)
+    @_math(name, sql=sql, opcode=opcode, nullable=nullable)
     def evaluate(x: float) -> float | None:
         try:
             return compute(x)
@@ -44,17 +50,17 @@ _math_function(opcodes.Math.COS, math.cos)
 _math_function(opcodes.Math.TAN, math.tan)
 _math_function(opcodes.Math.ASIN, math.asin, "BETWEEN -1 AND 1")
 _math_function(opcodes.Math.ACOS, math.acos, "BETWEEN -1 AND 1")
-_math_function(opcodes.Math.RADIANS, math.radians)
+_math_function(opcodes.Math.RADIANS, math.radians, nullable=Nullable.IF_ANY)
 
 
-@builtin("degrees", args=(DOUBLE,), returns=types.DOUBLE, opcode=opcodes.Math.DEGREES)
+@_math("degrees", opcode=opcodes.Math.DEGREES, nullable=Nullable.IF_ANY)
 def degrees(x: float) -> float:
     if math.isinf(result := math.degrees(x)):
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"degrees({x})")
     return result
 
 
-@builtin("exp", args=(DOUBLE,), returns=types.DOUBLE, opcode=opcodes.Math.EXP)
+@_math("exp", opcode=opcodes.Math.EXP)
 def exp_(x: float) -> float:
     try:
         return math.exp(x)
@@ -62,19 +68,19 @@ def exp_(x: float) -> float:
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"exp({x})") from None
 
 
-@builtin("cot", args=(DOUBLE,), returns=types.DOUBLE)
+@_math("cot")
 def cot(angle: float) -> float:
     if not (tangent := math.tan(angle)) or math.isinf(1 / tangent):
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"cot({angle})")
     return 1 / tangent
 
 
-@builtin("pi", returns=SqlType("double", scale=6), sql="pi()", nullable=False)
+@builtin("pi", returns=SqlType("double", scale=6), sql="pi()", nullable=Nullable.NEVER, display_width=8)
 def pi() -> float:
     return math.pi
 
 
-@builtin("pow", "power", args=(DOUBLE, DOUBLE), returns=types.DOUBLE, opcode=opcodes.Math.POW)
+@_math("pow", "power", args=(DOUBLE, DOUBLE), opcode=opcodes.Math.POW)
 def pow_(base: float, exponent: float) -> float:
     try:
         return math.pow(base, exponent)
@@ -82,17 +88,17 @@ def pow_(base: float, exponent: float) -> float:
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", f"pow({base},{exponent})") from None
 
 
-@builtin("sign", args=(DOUBLE,), returns=types.INT, sql="CAST(sign({0}) AS BIGINT)")
+@_math("sign", returns=types.INT, sql="CAST(sign({0}) AS BIGINT)", nullable=Nullable.IF_ANY)
 def sign(x: float) -> int:
     return (x > 0) - (x < 0)
 
 
-_declare_math = partial(declare, args=(DOUBLE,), returns=types.DOUBLE)
-_declare_math("ln", opcode=opcodes.Math.LN)
-_declare_math("log2", opcode=opcodes.Math.LOG2)
-_declare_math("log10", opcode=opcodes.Math.LOG10)
+_declare_math = partial(declare, args=(DOUBLE,), returns=types.DOUBLE, refuses_geometry=True)
+_declare_math("ln", opcode=opcodes.Math.LN, folds=True)
+_declare_math("log2", opcode=opcodes.Math.LOG2, folds=True)
+_declare_math("log10", opcode=opcodes.Math.LOG10, folds=True)
 _declare_math("log", arity=(1, 2))
-_declare_math("atan", "atan2", arity=(1, 2), args=(DOUBLE, DOUBLE), opcode=opcodes.Math.ATAN)
+_declare_math("atan", "atan2", arity=(1, 2), args=(DOUBLE, DOUBLE), opcode=opcodes.Math.ATAN, folds=("atan",))
 
 
 def _derive_abs_type(args: Sequence[Typed]) -> SqlType:
@@ -123,13 +129,23 @@ def derive_rounded_type(settings: SessionSettings, t: SqlType, places: int | Non
     return wide(digits + 1, scale) if t.kind == "wide" else types.decimal(digits + half, scale)
 
 
-declare("mod", arity=2)
-declare("abs", arity=1, returns=_derive_abs_type)
-declare("ceiling", "ceil", arity=1, returns=_derive_integer_type)
-declare("floor", arity=1, returns=_derive_integer_type)
-declare("round", arity=(1, 2))
-declare("truncate", arity=2)
-declare("rand", arity=(0, 1), returns=types.DOUBLE, volatility=Volatility.VOLATILE, pins=FIRST)
+declare("mod", arity=2, refuses_geometry=True, folds=True, is_keyword=True)
+_declare_numeric = partial(declare, nullable=Nullable.IF_ANY, refuses_geometry=True, folds=True)
+_declare_numeric("abs", arity=1, returns=_derive_abs_type)
+_declare_numeric("ceiling", "ceil", arity=1, returns=_derive_integer_type)
+_declare_numeric("floor", arity=1, returns=_derive_integer_type)
+_declare_numeric("round", arity=(1, 2))
+_declare_numeric("truncate", arity=2, is_keyword=True)
+declare(
+    "rand",
+    arity=(0, 1),
+    returns=types.DOUBLE,
+    volatility=Volatility.VOLATILE,
+    is_random=True,
+    pins=FIRST,
+    nullable=Nullable.NEVER,
+    refuses_geometry=True,
+)
 
 
 @udf("my_round_double", ["DOUBLE", "BIGINT", "BOOLEAN"], "DOUBLE")

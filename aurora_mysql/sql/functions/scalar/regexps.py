@@ -31,6 +31,7 @@ from aurora_mysql.sql.functions.registry import (
 )
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.icu.pattern import translate_pattern
@@ -225,10 +226,11 @@ _regexp_function(
     udf="my_regexp",
     pins=_list_pattern_pins,
     syntax={exp.RegexpLike: ("this", "expression")},
+    nullable=Nullable.IF_ANY,
 )(has_match)
 
 
-@_regexp_function("regexp_instr", INT, INT, INT, returns=types.INT)
+@_regexp_function("regexp_instr", INT, INT, INT, returns=types.INT, nullable=Nullable.IF_ANY)
 def regexp_instr(
     value: str,
     pattern: str,
@@ -248,7 +250,7 @@ def regexp_instr(
     return 0 if match is None else int(match.end() if end else match.start()) + start
 
 
-@_regexp_function("regexp_substr", INT, INT, returns=SAME_STRING, max_length=first_length)
+@_regexp_function("regexp_substr", INT, INT, returns=SAME_STRING, max_length=first_length, folds=True)
 def regexp_substr(
     value: str, pattern: str, start: int = 1, occurrence: int = 1, flags: str = "", limit: int = 0, session: int = 0
 ) -> str | None:
@@ -257,7 +259,7 @@ def regexp_substr(
     return None if match is None else str(match.group(0))
 
 
-@_regexp_function("regexp_replace", STRING, INT, INT, returns=SAME_STRING, max_length=unbounded_length)
+@_regexp_function("regexp_replace", STRING, INT, INT, returns=SAME_STRING, max_length=unbounded_length, folds=True)
 def regexp_replace(
     value: str,
     pattern: str,

@@ -22,6 +22,7 @@ from aurora_mysql.sql.functions.registry import (
     FIRST,
     SAME_STRING,
     UNLIMITED,
+    Conversion,
     builtin,
     declare,
     special,
@@ -34,6 +35,7 @@ from aurora_mysql.sql.type_rules.collations import (
     collation_of,
     is_implicit_collation,
 )
+from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.registry import udf
 
@@ -50,6 +52,9 @@ LOCATE_START = Parameter("BIGINT")
     compares=slice(1, 2),
     bytewise=slice(1, 2),
     syntax={exp.StrPosition: ("substr", "this")},
+    nullable=Nullable.IF_ANY,
+    display_width=11,
+    converts=Conversion(FIRST, to=1),
 )
 def locate(needle: str, haystack: str, start: int = 0, case_sensitive: bool = True) -> int:
     """Return the 1-based position of `needle` at or after `start` (0 if the call has none), or 0 if it is absent.
@@ -112,10 +117,27 @@ def is_sensitive_language(collation: str) -> bool:
     return is_case_sensitive(collation) and is_language_collation(collation)
 
 
-declare("instr", args=(STRING, STRING), returns=types.INT, compares=FIRST, bytewise=FIRST)
+declare(
+    "instr",
+    args=(STRING, STRING),
+    returns=types.INT,
+    compares=FIRST,
+    bytewise=FIRST,
+    nullable=Nullable.IF_ANY,
+    display_width=11,
+    converts=Conversion(slice(1, 2), to=0),
+)
 
 
-@builtin("find_in_set", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL, bytewise=ALL)
+@builtin(
+    "find_in_set",
+    args=(STRING, STRING, CASE_SENSITIVE),
+    returns=types.INT,
+    compares=ALL,
+    bytewise=ALL,
+    nullable=Nullable.IF_ANY,
+    display_width=3,
+)
 def find_in_set(needle: str, members: str, case_sensitive: bool) -> int:
     return _find_in_set_in(needle, members, "binary" if case_sensitive else CONNECTION_COLLATION)
 
@@ -149,7 +171,14 @@ def _find_set_member(needle: str, value: str, definition: str) -> int:
     return members.index(needle) + 1 if needle and needle in value.split(",") else 0
 
 
-declare("field", arity=(2, UNLIMITED), returns=types.INT)
+declare(
+    "field",
+    arity=(2, UNLIMITED),
+    returns=types.INT,
+    nullable=Nullable.NEVER,
+    display_width=3,
+    converts=Conversion(slice(1, None), to=0),
+)
 
 
 @udf("my_field_in", None, "BIGINT", nulls=True)
@@ -174,13 +203,23 @@ def _field(*values: str | float | None) -> int:
     joins=slice(1, None),
     bytewise=slice(1, None),
     handles_null=True,
-    max_length=lambda lengths, counts: max(lengths[1:]),
+    max_length=lambda args: max(args.chars[1:]),
+    combines=slice(1, None),
+    is_lazy=True,
 )
 def elt(position: int | None, *values: str | None) -> str | None:
     return values[position - 1] if position is not None and 1 <= position <= len(values) else None
 
 
-@builtin("strcmp", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL)
+@builtin(
+    "strcmp",
+    args=(STRING, STRING, CASE_SENSITIVE),
+    returns=types.INT,
+    compares=ALL,
+    nullable=Nullable.IF_ANY,
+    display_width=2,
+    combines=ALL,
+)
 def strcmp(left: str, right: str, case_sensitive: bool) -> int:
     key: Callable[[str], Any] = str if case_sensitive else partial(text_sort_key, collation=CONNECTION_COLLATION)
     x, y = key(left), key(right)
@@ -190,7 +229,15 @@ def strcmp(left: str, right: str, case_sensitive: bool) -> int:
 _SOUNDEX_CODES = dict(zip("ABCDEFGHIJKLMNOPQRSTUVWXYZ", "01230120022455012623010202", strict=True))
 
 
-@builtin("soundex", args=(STRING,), returns=SAME_STRING, syntax={exp.Soundex: ("this",)})
+@builtin(
+    "soundex",
+    args=(STRING,),
+    returns=SAME_STRING,
+    syntax={exp.Soundex: ("this",)},
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    max_length=lambda args: max(args.chars[0], 4),
+)
 def soundex(value: str) -> str:
     letters = [character for character in value.upper() if character.isalpha()]
     if not letters:
@@ -207,9 +254,17 @@ def soundex(value: str) -> str:
 
 # `core/native/src/inverted/` parses the search string of MATCH and ranks the rows, for both executors.
 special("match", syntax={exp.MatchAgainst: ("expressions",)})
-special("weight_string", syntax={exp.WeightString: ("this",)}, max_length=unbounded_length)
+special("weight_string", syntax={exp.WeightString: ("this",)}, max_length=unbounded_length, may_be_long=True)
 
 
-declare("charset", arity=1, returns=types.STRING)
-declare("collation", arity=1, returns=types.STRING)
-declare("coercibility", arity=1, returns=types.INT)
+for _name in ("charset", "collation"):
+    declare(
+        _name,
+        arity=1,
+        returns=types.STRING,
+        max_length=64,
+        charset=ResultCharset.SYSTEM,
+        is_keyword=True,
+        inspects_string=True,
+    )
+declare("coercibility", arity=1, returns=types.INT, nullable=Nullable.NEVER, display_width=10)

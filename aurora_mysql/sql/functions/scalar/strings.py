@@ -14,15 +14,16 @@ from aurora_mysql.sql.functions.registry import (
     ALL,
     FIRST,
     SAME_STRING,
+    Conversion,
     builtin,
     declare,
     first_length,
     same_string_or_binary,
     special,
     string_like,
-    unbounded_length,
 )
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
@@ -33,13 +34,31 @@ MAX_UNGUARDED_PADDING = 1000
 
 
 @builtin(
-    "length", "octet_length", args=(BYTES,), returns=types.INT, sql="octet_length({0})", opcode=opcodes.String.LENGTH
+    "length",
+    "octet_length",
+    args=(BYTES,),
+    returns=types.INT,
+    sql="octet_length({0})",
+    opcode=opcodes.String.LENGTH,
+    nullable=Nullable.IF_ANY,
+    display_width=10,
+    folds=("length",),
+    inspects_string=True,
+    warns_as_check=("length",),
 )
 def length(data: bytes) -> int:
     return len(data)
 
 
-@builtin("bit_length", args=(BYTES,), returns=types.INT, sql="(octet_length({0}) * 8)")
+@builtin(
+    "bit_length",
+    args=(BYTES,),
+    returns=types.INT,
+    sql="(octet_length({0}) * 8)",
+    nullable=Nullable.IF_ANY,
+    display_width=10,
+    inspects_string=True,
+)
 def bit_length(data: bytes) -> int:
     return len(data) * 8
 
@@ -51,6 +70,11 @@ def bit_length(data: bytes) -> int:
     returns=types.INT,
     sql="length({0})",
     opcode=opcodes.String.CHAR_LENGTH,
+    nullable=Nullable.IF_ANY,
+    display_width=10,
+    keeps_binary=True,
+    folds=("char_length",),
+    warns_as_check=("char_length",),
 )
 def char_length(value: str) -> int:
     return len(value)
@@ -63,8 +87,12 @@ def char_length(value: str) -> int:
     returns=lambda args: types.BINARY if any(arg.type.has_bytes for arg in args) else string_like(ALL)(args),
     joins=ALL,
     has_udf=False,
-    max_length=lambda lengths, counts: sum(lengths),
+    max_length=lambda args: sum(args.chars),
     syntax={exp.Concat: ("expressions",), exp.DPipe: ("this", "expression")},
+    nullable=Nullable.IN_STRICT_MODE,
+    combines=ALL,
+    keeps_binary=True,
+    folds=True,
 )
 def concat(*values: str) -> str:
     return "".join(values)
@@ -79,7 +107,9 @@ def concat(*values: str) -> str:
     bytewise=ALL,
     handles_null=True,
     has_udf=False,
-    max_length=lambda lengths, counts: sum(lengths[1:]) + lengths[0] * (len(lengths) - 2),
+    max_length=lambda args: sum(args.chars[1:]) + args.chars[0] * (len(args.chars) - 2),
+    nullable=Nullable.IN_STRICT_MODE,
+    combines=ALL,
 )
 def concat_ws(separator: str | None, *values: str | None) -> str | None:
     return None if separator is None else separator.join([value for value in values if value is not None])
@@ -107,6 +137,9 @@ _case_function = partial(
     args=(STRING,),
     returns=SAME_STRING,
     max_length=first_length,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    folds=True,
 )
 
 
@@ -132,6 +165,14 @@ def _pad(name: str, value: str, length: int, padding: str, warn: int) -> str | N
     return filler + value if name == "lpad" else value + filler
 
 
+def is_short_padding(length: Typed, padding: Typed) -> bool:
+    """Return True if LPAD or RPAD with these arguments needs no size guard."""
+    is_short = (
+        length.type.kind == "int" and length.constant is not None and 0 <= length.constant <= MAX_UNGUARDED_PADDING
+    )
+    return is_short and padding.type.kind == "string" and bool(padding.constant)
+
+
 def _list_padding_pins(args: Sequence[Typed]) -> Sequence[Typed]:
     _, length, padding = args
     if length.is_literal and length.type.kind == "int" and isinstance(padding.value, str) and padding.value:
@@ -146,8 +187,14 @@ for _name in ("lpad", "rpad"):
         returns=SAME_STRING,
         joins=slice(0, None, 2),
         bytewise=FIRST,
-        max_length=lambda lengths, counts: counts[1],
+        max_length=lambda args: args.read_count(1),
         pins=_list_padding_pins,
+        nullable=Nullable.IN_STRICT_MODE,
+        length_argument=1,
+        charset=ResultCharset.FIRST,
+        converts=Conversion(slice(2, 3), to=0, includes_literals=False),
+        may_be_long=lambda args: not is_short_padding(*args[1:]),
+        folds=True,
     )(partial(_pad, _name))
 
 
@@ -157,7 +204,12 @@ for _name in ("lpad", "rpad"):
     returns=SAME_STRING,
     joins=slice(0, None, 3),
     bytewise=FIRST,
-    max_length=lambda lengths, counts: sum(lengths),
+    max_length=lambda args: args.chars[0] + args.chars[3],
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    converts=Conversion(slice(3, 4), to=0, includes_literals=False),
+    folds=True,
+    is_keyword=True,
 )
 def insert(value: str, start: int, length: int, replacement: str) -> str:
     if not 1 <= start <= len(value):
@@ -181,7 +233,13 @@ declare(
     compares=ALL,
     pins=_list_replace_pins,
     joins=ALL,
-    max_length=lambda lengths, counts: lengths[0] * max(lengths[2], 1),
+    max_length=lambda args: args.chars[0] * (max(args.chars[2], 1) if args.chars[1] else 1),
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    converts=Conversion(slice(1, None), to=0),
+    may_be_long=True,
+    folds=True,
+    is_keyword=True,
 )
 
 
@@ -190,19 +248,33 @@ declare(
     args=(STRING, INT),
     returns=same_string_or_binary,
     opcode=opcodes.String.REPEAT,
-    max_length=lambda lengths, counts: lengths[0] * counts[1],
+    max_length=lambda args: args.chars[0] * args.read_count(1),
+    nullable=Nullable.IN_STRICT_MODE,
+    length_argument=1,
+    charset=ResultCharset.FIRST,
+    keeps_binary=True,
+    may_be_long=True,
+    is_keyword=True,
 )
 
 
-declare("space", arity=1, returns=types.STRING, max_length=lambda lengths, counts: counts[0])
+declare(
+    "space",
+    arity=1,
+    returns=types.STRING,
+    max_length=lambda args: args.read_count(0),
+    nullable=Nullable.IN_STRICT_MODE,
+    length_argument=0,
+    may_be_long=True,
+)
 
 
-@builtin("ascii", args=(STRING,), returns=types.INT)
+@builtin("ascii", args=(STRING,), returns=types.INT, nullable=Nullable.IF_ANY, display_width=3, is_keyword=True)
 def ascii_(value: str) -> int:
     return value[0].encode()[0] if value else 0
 
 
-@builtin("ord", args=(STRING,), returns=types.INT)
+@builtin("ord", args=(STRING,), returns=types.INT, nullable=Nullable.IF_ANY)
 def ord_(value: str) -> int:
     return int.from_bytes(value[:1].encode(), "big")
 
@@ -213,7 +285,12 @@ def _char(*codes: int | None) -> bytes:
     return b"".join(value.to_bytes(max(1, (value.bit_length() + 7) // 8), "big") for value in values)
 
 
-special("char", syntax={exp.Chr: ("expressions",)}, max_length=unbounded_length)
+special(
+    "char",
+    syntax={exp.Chr: ("expressions",)},
+    max_length=lambda args: 4 * len(args.chars),
+    nullable=Nullable.IN_STRICT_MODE,
+)
 
 
 declare(
@@ -222,5 +299,7 @@ declare(
     rest=(STRING,),
     bytewise=FIRST,
     returns=SAME_STRING,
-    max_length=lambda lengths, counts: 4 * lengths[0],
+    max_length=lambda args: max(2 * args.chars[0] + 2, 4),
+    nullable=Nullable.IN_STRICT_MODE,
+    may_be_long=True,
 )

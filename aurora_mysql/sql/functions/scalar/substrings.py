@@ -14,6 +14,7 @@ from aurora_mysql.sql.functions.parameters import INT, STRING
 from aurora_mysql.sql.functions.registry import (
     FIRST,
     SAME_STRING,
+    Conversion,
     builtin,
     first_length,
     same_string_or_binary,
@@ -21,8 +22,8 @@ from aurora_mysql.sql.functions.registry import (
 )
 from aurora_mysql.sql.functions.scalar.numeric import find_integer_literal
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Arguments, Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.typed import Typed
-from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS
 from aurora_mysql.sql.udf.registry import udf
 
 #: The largest position and length that DuckDB's substr() accepts.
@@ -32,6 +33,13 @@ MAX_POSITION = 2**31 - 1
 def _substring(value: AnyStr, start: int, length: int = MAX_POSITION) -> AnyStr:
     first = start - 1 if start > 0 else len(value) + start
     return value[first : first + length] if first >= 0 and length > 0 else value[:0]
+
+
+def _substring_length(args: Arguments) -> int:
+    start = args.read_integer(1) or 1
+    rest = min(args.chars[0], -start) if start < 0 else args.chars[0] - start + 1
+    count = args.read_integer(2)
+    return rest if count is None else min(rest, count)
 
 
 udf("my_bsubstring", ["BLOB", "BIGINT", "BIGINT"], "BLOB")(_substring)
@@ -45,7 +53,12 @@ builtin(
     udf="my_substring",
     keeps_characters=True,
     syntax={exp.Substring: ("this", "start", "length")},
-    max_length=lambda lengths, counts: min(lengths[0], *counts[2:], UNBOUNDED_CHARS),
+    max_length=_substring_length,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    keeps_binary=True,
+    folds=("mid",),
+    is_keyword=True,
 )(_substring)
 
 
@@ -55,21 +68,33 @@ _string_end = partial(
     returns=lambda args: types.BINARY if args[0].type.has_bytes else SAME_STRING(args),
     keeps_characters=True,
     has_udf=False,
-    max_length=lambda lengths, counts: min(lengths[0], counts[1]),
+    max_length=lambda args: min(args.chars[0], args.read_count(1)),
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    folds=True,
 )
 
 
-@_string_end("left", opcode=opcodes.String.LEFT)
+@_string_end("left", opcode=opcodes.String.LEFT, keeps_binary=True, is_keyword=True)
 def left(value: str, count: int) -> str:
     return value[: max(count, 0)]
 
 
-@_string_end("right", bytewise=FIRST, opcode=opcodes.String.RIGHT)
+@_string_end("right", bytewise=FIRST, opcode=opcodes.String.RIGHT, is_keyword=True)
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 
 
-_part_of_string = partial(builtin, returns=SAME_STRING, keeps_characters=True, max_length=first_length, bytewise=FIRST)
+_part_of_string = partial(
+    builtin,
+    returns=SAME_STRING,
+    keeps_characters=True,
+    max_length=first_length,
+    bytewise=FIRST,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    folds=True,
+)
 
 
 def _list_delimiter_pins(args: Sequence[Expr]) -> Sequence[Typed]:
@@ -83,6 +108,7 @@ def _list_delimiter_pins(args: Sequence[Expr]) -> Sequence[Typed]:
     compares=slice(2),
     pins=_list_delimiter_pins,
     opcode=opcodes.String.SUBSTRING_INDEX,
+    converts=Conversion(slice(1, 2), to=0, includes_literals=False),
 )
 def substring_index(value: str, delimiter: str, count: int) -> str:
     """Return the part of `value` before the `count`-th delimiter, or after it if `count` is negative."""
@@ -107,7 +133,7 @@ def _substring_index_backward(value: str, delimiter: str, count: int) -> str:
     return delimiter.join(value.rsplit(delimiter)[count:] if count < 0 else value.split(delimiter)[:count])
 
 
-@_part_of_string("reverse", args=(STRING,), has_udf=False, opcode=opcodes.String.REVERSE)
+@_part_of_string("reverse", args=(STRING,), has_udf=False, opcode=opcodes.String.REVERSE, is_keyword=True)
 def reverse(value: str) -> str:
     return value[::-1]
 
@@ -132,4 +158,13 @@ def _trim(value: str, removed: str, side: str) -> str:
     return value[start:end]
 
 
-special("trim", syntax={exp.Trim: ("this", "expression")}, rest=(STRING,), bytewise=FIRST, max_length=first_length)
+special(
+    "trim",
+    syntax={exp.Trim: ("this", "expression")},
+    rest=(STRING,),
+    bytewise=FIRST,
+    max_length=first_length,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+    converts=Conversion(slice(1, 2), to=0),
+)

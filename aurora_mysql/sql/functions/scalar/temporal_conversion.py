@@ -12,7 +12,8 @@ from aurora_mysql.errors import ER
 from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
 from aurora_mysql.sql.functions.registry import builtin, declare, special, unbounded_length
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.typed import Typed
+from aurora_mysql.sql.type_rules.column_rules import DEFAULT_CHARS, Arguments, index_lengths
+from aurora_mysql.sql.type_rules.typed import MISSING, Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf import temporal_format
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
@@ -51,15 +52,15 @@ def is_datetime_literal(arg: Typed) -> bool:
     return arg.type.kind == "string" and arg.is_literal and is_moment(str(arg.constant))
 
 
-declare("date", arity=1)
-declare("time", arity=1, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings)
+declare("date", arity=1, is_keyword=True)
+declare("time", arity=1, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings, is_keyword=True)
 declare("timediff", arity=2, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings)
-declare("timestamp", arity=(1, 2), pins=list_strings)
-declare("addtime", arity=2, pins=list_strings)
-declare("subtime", arity=2, pins=list_strings)
+declare("timestamp", arity=(1, 2), pins=list_strings, is_keyword=True)
+declare("addtime", arity=2, pins=list_strings, shifts_date=True)
+declare("subtime", arity=2, pins=list_strings, shifts_date=True)
 declare("sec_to_time", arity=1, returns=_derive_time_from_seconds)
 special(ZERO_DATE_FUNCTION)
-special("get_format", arity=2, max_length=unbounded_length)
+special("get_format", arity=2, max_length=unbounded_length, is_keyword=True)
 
 
 @builtin("makedate", args=(INT, INT), returns=types.DATE)
@@ -87,7 +88,7 @@ def maketime(hours: int, minutes: int, seconds: float, warn: int) -> dt.timedelt
     return min(value, MAX_TIME) * (-1 if hours < 0 else 1)
 
 
-@builtin("time_to_sec", args=(TIME,), returns=types.INT, sql="CAST(trunc(epoch({0})) AS BIGINT)")
+@builtin("time_to_sec", args=(TIME,), returns=types.INT, sql="CAST(trunc(epoch({0})) AS BIGINT)", display_width=10)
 def time_to_sec(value: dt.timedelta) -> int:
     return int(value.total_seconds())
 
@@ -98,6 +99,8 @@ def time_to_sec(value: dt.timedelta) -> int:
     returns=lambda args: types.datetime(derive_precision(args[0])),
     udf="my_convert_timestamp",
     pins=lambda args: list_strings(args[:1]),
+    folds=True,
+    reads_time_zone=True,
 )
 def convert_tz(value: dt.datetime, source: str, target: str) -> dt.datetime | str | None:
     """A value outside the range of TIMESTAMP is returned unchanged."""
@@ -121,7 +124,22 @@ def find_strftime_pattern(pattern: object) -> str | None:
     return re.sub("%.", lambda specifier: _STRFTIME_SPECIFIERS[specifier[0]], pattern) or None
 
 
-_formatter = partial(builtin, returns=types.STRING, max_length=lambda lengths, counts: 32 * lengths[-1])
+#: The most characters that each specifier gives.
+_FORMAT_CHARS = index_lengths({
+    2: "c d e h I i l m p S s U u V v y", 3: "j", 4: "D X x Y", 6: "f", 7: "H k", 8: "T", 11: "r", 32: "a b", 64: "M W",
+})  # fmt: skip
+
+
+def _formatted_length(args: Arguments) -> int:
+    pattern_chars = args.chars[-1]
+    if not args.is_literal[-1] or pattern_chars > DEFAULT_CHARS:
+        return 32 * pattern_chars
+    if (pattern := args.read_literal(-1)) is MISSING:
+        return pattern_chars  # A typed literal has no specifiers.
+    return sum(_FORMAT_CHARS.get(part[1:], 1) for part in re.findall("(?s)%?.", str(pattern)))
+
+
+_formatter = partial(builtin, returns=types.STRING, max_length=_formatted_length)
 _formatter("time_format", args=(TIME, STRING))(temporal_format.time_format)
 _formatter("date_format", args=(DATETIME_OR_ZERO, STRING))(temporal_format.date_format)
 

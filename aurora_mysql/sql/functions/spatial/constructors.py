@@ -33,7 +33,7 @@ from aurora_mysql.sql.udf.registry import udf
 
 _PART_KINDS = {**MEMBER_KINDS, Kind.LINESTRING: Kind.POINT, Kind.POLYGON: Kind.LINESTRING}
 
-spatial("point", args=(DOUBLE, DOUBLE), returns=POINT_RESULT)(make_point)
+spatial("point", args=(DOUBLE, DOUBLE), returns=POINT_RESULT, refuses_geometry=True)(make_point)
 
 
 def _assemble(kind: Kind, *stored: bytes) -> Geometry:

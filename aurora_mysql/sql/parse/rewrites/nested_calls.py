@@ -12,11 +12,11 @@ determine the type that the others must preserve. If the folded statement is rej
 from __future__ import annotations
 
 import re
+from collections.abc import Container
 from dataclasses import dataclass, replace
 
 from aurora_mysql.sql.parse.rewrites.depth_check import MAX_LEVELS
 from aurora_mysql.sql.parse.rewrites.list_rewrite import Literals, Replacement, TokenRewriter
-from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.parse.tokens.statement import LIST_STATEMENTS, Statement
 
 #: Shallower nesting is left alone, because the text cache and the row store can serve it.
@@ -24,15 +24,6 @@ FOLD_DEPTH_THRESHOLD = 100
 #: The internal function that repeats a level. Without arguments, it stands for the result of the inner level.
 NESTED = "_NESTED"
 
-#: Functions without side effects that always evaluate their first argument and can return a value of its type.
-REPEATABLE = word_set("""
-    abs sign ceil ceiling floor round truncate mod greatest least ifnull coalesce nullif bit_count
-    sqrt exp sin cos tan asin acos atan degrees radians ln log2 log10 cot pow power
-    concat lower lcase upper ucase mid left right substring_index lpad rpad replace reverse insert ltrim rtrim
-    regexp_replace regexp_substr md5 sha sha1 sha2 crc32 length char_length
-    json_set json_insert json_replace json_remove json_array_append json_merge_patch json_extract
-    last_day convert_tz
-""")
 #: The number of innermost calls and of parentheses that are kept.
 _INNER_CALLS, _PARENTHESES = 2, 3
 #: GROUP BY may refer to an inner level, and assignments are evaluated from the syntax tree at run time.
@@ -53,13 +44,14 @@ def may_be_foldable(statement: Statement) -> bool:
     return len(statement.tokens) > 2 * FOLD_DEPTH_THRESHOLD and statement.type in LIST_STATEMENTS
 
 
-def try_fold(statement: Statement) -> FoldedStatement | None:
-    """Fold the statement in linear time. Return None if there is nothing to fold."""
-    return _Folder(statement).run()
+def try_fold(statement: Statement, functions: Container[str]) -> FoldedStatement | None:
+    """Fold parentheses and calls of `functions` in linear time. Return None if there is nothing to fold."""
+    return _Folder(statement, functions).run()
 
 
 class _Folder:
-    def __init__(self, statement: Statement) -> None:
+    def __init__(self, statement: Statement, functions: Container[str]) -> None:
+        self._functions = functions
         self._statement, self._tokens, self._literals = statement, statement.tokens, statement.literals
         self._closers: dict[int, int] = {}
         #: The (start, end, replacement) of each token range to rewrite.
@@ -115,7 +107,7 @@ class _Folder:
 
     def _fold_calls(self, first: int, end: int) -> None:
         name = self._tokens[first]
-        if name.lower() not in REPEATABLE or _PREVENTS_FOLDING.search(self._statement.text):
+        if name.lower() not in self._functions or _PREVENTS_FOLDING.search(self._statement.text):
             return
         # The opening parentheses of the foldable levels, innermost first. A level's remaining arguments follow the
         # closing parenthesis of the level inside it.

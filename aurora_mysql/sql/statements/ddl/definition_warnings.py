@@ -13,7 +13,7 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Check, Column, ForeignKey, Index, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
-from aurora_mysql.sql.functions.builtins import volatility_of
+from aurora_mysql.sql.functions.builtins import select_names, volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression, referenced_columns
@@ -27,16 +27,16 @@ from aurora_mysql.sql.statements.ddl.table_builder import MAX_KEY_BYTES
 
 #: Expressions that are certainly not conditions. Of function calls, only IF and similar ones are recognized.
 _VALUES = (exp.Column, exp.Literal, exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.Case, exp.If, exp.Cast)
-_VALUE_FUNCTIONS = ("if", "ifnull", "coalesce", "nullif", "length", "char_length")
+_VALUE_FUNCTIONS = {"if", *select_names(lambda function: function.warns_as_check)}
 #: The functions that MySQL rejects in a default, with its errors.
 _NOT_IN_DEFAULTS = {
+    **dict.fromkeys(
+        select_names(lambda function: not function.allowed_in_default),
+        ER.DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED,
+    ),
     "default": ER.DEFAULT_AS_VAL_GENERATED,
     "name_const": ER.DEFAULT_VAL_GENERATED_FUNCTION_IS_NOT_ALLOWED,
-} | dict.fromkeys(
-    ("found_rows", "row_count", "last_insert_id", "is_free_lock", "is_used_lock", "release_lock", "release_all_locks",
-     "current_user", "session_user", "system_user", "user", "version", "values"),
-    ER.DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED,
-)  # fmt: skip
+}
 
 
 def warn_about_definition(

@@ -10,7 +10,8 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
+from aurora_mysql.sql.functions.builtins import FUNCTIONS, find_function, is_builtin, printed_name
+from aurora_mysql.sql.functions.scalar.clock import READS_UTC
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import (
     parenthesize,
@@ -51,7 +52,8 @@ _CAST_TYPES = {
     "DATE": "date", "DATETIME": "datetime", "TIMESTAMP": "datetime", "TIME": "time", "JSON": "json", "DOUBLE": "double",
     "FLOAT": "float", "YEAR": "year",
 }  # fmt: skip
-_CLOCKS = ("now", "curtime", "sysdate", "utc_time", "utc_timestamp")
+#: The functions of the current time that take a precision.
+_CLOCKS = {name for name in READS_UTC if FUNCTIONS[name].accepts(1)}
 _ESCAPES = str.maketrans({"\\": "\\\\", "'": "\\'", "\0": "\\0", "\n": "\\n", "\r": "\\r", "\x1a": "\\Z"})
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import datetime as dt
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import fields
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -214,3 +215,12 @@ def test_all_forms_agree(tmp_path: Path, step: int) -> None:
         assert never_compared == [], ", ".join(never_compared)
 
     with_session(tmp_path, main)
+
+
+def test_property_limited_to_some_names_lists_only_names_of_its_function() -> None:
+    limited = [field.name for field in fields(Function) if field.type == "ByName"]
+    assert limited
+    for function in FUNCTIONS.values():
+        for name in limited:
+            if isinstance(selected := getattr(function, name), tuple):
+                assert set(selected) < set(function.names), (function.names, name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.builtins import FOLDABLE_NAMES, FUNCTIONS
 from aurora_mysql.sql.parse.rewrites import list_rewrite, nested_calls
 from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.exhaustive import mark_seeds, mark_variants
@@ -31,7 +31,7 @@ def nest(name: str, innermost: str, further: str, levels: int) -> str:
 
 
 def fold_to_sql(sql: str) -> str | None:
-    found = nested_calls.try_fold(split(sql)[0])
+    found = nested_calls.try_fold(split(sql)[0], FOLDABLE_NAMES)
     if found is None:
         return None
     pieces, literals = found.statement.tokens, found.statement.literals
@@ -87,9 +87,7 @@ def test_expected_nesting_is_folded(sql: str, expected: str | None, monkeypatch:
     assert fold_to_sql(f"SELECT {sql}") == expected
 
 
-@pytest.mark.parametrize(
-    "name", mark_variants(sorted(nested_calls.REPEATABLE), default=sorted(nested_calls.REPEATABLE)[::8])
-)
+@pytest.mark.parametrize("name", mark_variants(sorted(FOLDABLE_NAMES), default=sorted(FOLDABLE_NAMES)[::8]))
 @pytest.mark.parametrize("third", mark_seeds(range(3), default=(0,)))
 def test_folded_function_gives_same_result(name: str, third: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each `third` of the combinations has every form of the arguments, with other innermost operands for each."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.sql.bound_tree.analysis import RANDOM_FUNCTIONS
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS, Function, Rules
@@ -94,7 +93,7 @@ def _lower_call(lowering: Lowering, node: FunctionCall) -> TypedSql:
         return sql
     if sql is None:
         sql = call.udf_call() if function.sql is None else function.sql.format(*call.coerce())
-        lowering.facts.is_random |= node.operation in RANDOM_FUNCTIONS
+        lowering.facts.is_random |= function.is_random
     if node.type.kind != "string":
         return with_sql(node, f"my_latin1_bytes({sql})" if node.is_bytewise and node.type.kind == "binary" else sql)
     result = with_sql(node, sql, one_case=args[0].one_case if function.keeps_characters else None)

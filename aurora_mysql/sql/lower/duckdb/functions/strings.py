@@ -9,7 +9,8 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
-from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
+from aurora_mysql.sql.functions.registry import FUNCTIONS
+from aurora_mysql.sql.functions.scalar.strings import is_short_padding
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import check_utf8, convert_charset
 from aurora_mysql.sql.lower.duckdb.common_subexpressions import needs_placeholder
@@ -27,7 +28,6 @@ from aurora_mysql.sql.lower.duckdb.facts import SESSION, WARN, may_warn
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size, guard_padding, guard_size
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT
 
 #: The most operands in one chain of a binary operator; DuckDB parses a chain into a tree as deep as it is long.
@@ -69,12 +69,9 @@ def _builds_long_string(e: Expr) -> bool:
     if isinstance(e, Subquery):
         query = e.written_query
         return not isinstance(query, BoundSelect) or _count_built_strings(query.items) > 0
-    match e.operation:
-        case "lpad" | "rpad":
-            return not _is_short_padding(*e.args[1:])
-        case "hex":
-            return not e.args[0].type.numeric
-    return e.operation in ("repeat", "space", "replace", "quote", "json_quote", "json_objectagg", "weight_string")
+    if (function := FUNCTIONS.get(e.operation)) is None:
+        return e.operation == "json_objectagg"
+    return function.may_be_long(e.args) if callable(function.may_be_long) else function.may_be_long
 
 
 def _chain(operator: str, operands: list[str]) -> str:
@@ -120,17 +117,10 @@ def _lower_change_case(call: SqlCall) -> str | None:
     return f"CASE WHEN contains({value}, '{exception}') THEN my_{call.name}({value}) ELSE {call.name}({value}) END"
 
 
-def _is_short_padding(length: Typed, padding: Typed) -> bool:
-    is_short = (
-        length.type.kind == "int" and length.constant is not None and 0 <= length.constant <= MAX_UNGUARDED_PADDING
-    )
-    return is_short and padding.type.kind == "string" and bool(padding.constant)
-
-
 @lowers_call("lpad", "rpad")
 def _lower_pad(call: SqlCall) -> str | None:
     value, length, padding = call.args
-    if _is_short_padding(length, padding):
+    if is_short_padding(length, padding):
         return f"{call.name}({as_string(value)}, {length.constant}, {text_literal(padding.constant)})"
     text, size, filler = as_string(value), as_integer(length), as_string(padding)
     if all(arg.is_literal for arg in call.args) or not duckdb_forms.may_repeat(text, size):

@@ -17,7 +17,6 @@ from aurora_mysql.sql.lower.rows.expansion import RowContext, expands
 from aurora_mysql.sql.lower.rows.nodes import NoOperationError, call, require
 from aurora_mysql.sql.lower.rows.operations import conversions
 from aurora_mysql.sql.lower.rows.operations.conversions import call_udf, to_bytes, to_double, to_int, to_json, to_text
-from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -26,10 +25,6 @@ RowRule = Callable[[RowContext, FunctionCall], Expr]
 
 
 row_rule = Rules[RowRule]()
-
-
-#: These work on the bytes of a binary string without being declared `bytewise`. Other functions read it as UTF-8.
-_BINARY_IF_ARGUMENT_IS = word_set("concat repeat char_length substr left")
 
 
 #: This collation compares exactly, including trailing spaces.
@@ -54,7 +49,7 @@ CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
 
 @expands(FunctionCall)
 def _build_call(context: RowContext, e: FunctionCall) -> Expr:
-    if e.is_bytewise or (e.operation in _BINARY_IF_ARGUMENT_IS and _has_binary_strings(e)):
+    if e.is_bytewise or (FUNCTIONS[e.operation].keeps_binary and _has_binary_strings(e)):
         return _build_bytewise(context, e)
     rule = row_rule.get(e.operation)
     return build_declared(e) if rule is None else rule(context, e)

@@ -4,19 +4,13 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.functions.builtins import volatility_of
+from aurora_mysql.sql.functions.builtins import FUNCTIONS, volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.classification import list_computed_defaults
-
-#: The binary log has the time, the time zone and the default database of a statement.
-_REPEATABLE_FUNCTIONS = frozenset((
-    "now", "current_timestamp", "localtime", "localtimestamp", "curdate", "current_date", "curtime", "current_time",
-    "utc_date", "utc_time", "utc_timestamp", "unix_timestamp", "database", "schema",
-))  # fmt: skip
 
 
 async def refuse_unrepeatable_defaults(run: DdlRun, old: Table, altered: AlteredTable) -> None:
@@ -26,8 +20,7 @@ async def refuse_unrepeatable_defaults(run: DdlRun, old: Table, altered: Altered
         return
     for position in list_computed_defaults(old, altered):
         column = altered.table.columns[position]
-        calls = [one for one in analyze_expression(column.default or "").calls if one.name not in _REPEATABLE_FUNCTIONS]
-        varies = any(volatility_of(*call) is not Volatility.IMMUTABLE for call in calls)
+        varies = any(_may_differ_on_replica(*call) for call in analyze_expression(column.default or "").calls)
         if varies and await batches.count_rows(run, old):
             raise mysql_error(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, column.name)
 
@@ -37,3 +30,7 @@ async def refuse_unordered_numbering(run: DdlRun, old: Table) -> None:
     if HIDDEN_KEY in old.position and await batches.count_rows(run, old) > 1:
         reason = f"Statement is unsafe because the source may have numbered the rows of '{old.name}' in another order"
         raise MySQLError(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, "HY000", reason)
+
+
+def _may_differ_on_replica(name: str, argument_count: int) -> bool:
+    return volatility_of(name, argument_count) is not Volatility.IMMUTABLE and not FUNCTIONS[name].is_replication_safe
