@@ -31,6 +31,7 @@ from aurora_mysql.storage.cache.worker import CacheWorker, hydrate
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import IN_PROGRESS_MARKER
 from replicas.rebuild import ReadRedo, RebuildCheck, verify_chunks
@@ -67,9 +68,9 @@ async def open_engine(
     options: EngineOptions,
     bootstrap: Sequence[Bootstrap],
     checkpoints: CheckpointStore,
-    first_lsn: int,
+    first_lsn: Lsn,
     hydrate_above_bytes: int,
-    vdl: int | None = 0,
+    vdl: Lsn | None = ZERO_LSN,
     redo: RedoSource | None = None,
     read_archive: ReadRedo = lambda _: (),
 ) -> Engine:
@@ -86,7 +87,7 @@ async def open_engine(
         StorageError: if no file or checkpoint reaches the start of the log, or the machine lacks a resource.
     """
     mark = read_mark(directory)
-    last_lsn = max(vdl or 0, first_lsn - 1)
+    last_lsn = max(vdl or ZERO_LSN, first_lsn - 1)
     check = None if vdl is None else RebuildCheck(checkpoints, read_archive, last_lsn)
     failed_before = _extend_failed(range(0) if mark is None else mark.failed, last_lsn)
     sources = _list_sources(directory, mark, checkpoints, hydrate_above_bytes)
@@ -146,7 +147,7 @@ def _divide_disk_cache(engine: Engine) -> None:
     rows.on_resize(rows.size_bytes)
 
 
-def _extend_failed(failed: range, last_lsn: int) -> range:
+def _extend_failed(failed: range, last_lsn: Lsn) -> range:
     """Return all LSNs that the rebuild after a failure replays, so that one rebuild finds every row that fails."""
     return range(max(failed.stop, last_lsn + 1)) if failed else failed
 
@@ -239,7 +240,7 @@ def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore,
     log.info("hydrating the checkpoint at LSN %d, %d bytes", checkpoint.lsn, checkpoint.size_bytes)
 
 
-def _read_until(records: Iterable[Record], lsn: int) -> Iterator[Record]:
+def _read_until(records: Iterable[Record], lsn: Lsn) -> Iterator[Record]:
     """Yield the records up to the end of the first commit that reaches `lsn`."""
     for record in records:
         yield record

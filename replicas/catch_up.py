@@ -17,6 +17,7 @@ from collections.abc import Callable
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.lsn import Lsn
 from replicas.receiver import Receiver
 
 log = logging.getLogger(__name__)
@@ -25,7 +26,7 @@ _POLL_S = 0.01
 
 
 async def wait_until_caught_up(
-    engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int], writer_wait_s: float
+    engine: Engine, receiver: Receiver, settled_vdl: Callable[[], Lsn], writer_wait_s: float
 ) -> None:
     """Return when `engine` is the writer or has reached one of the module's bounds.
 
@@ -44,7 +45,7 @@ async def wait_until_caught_up(
         scan.cancel()
 
 
-async def _scan_copies(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int], writer_wait_s: float) -> int:
+async def _scan_copies(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], Lsn], writer_wait_s: float) -> Lsn:
     """Return the bound that the copies give, or the writer's if one answers first."""
     has_warned = False
     while True:

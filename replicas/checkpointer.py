@@ -17,6 +17,7 @@ from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
 from replicas.continuation import continue_checkpoint, remove_continuation_files
 from replicas.proof import verify_checkpoint
@@ -56,7 +57,9 @@ class Checkpointer:
         #: The takeover whose result no request has seen yet.
         self.takeover: asyncio.Task[None] | None = None
         self._continuation: asyncio.Task[None] | None = None
-        self._continued_lsn, self._may_continue, self._sweeper = 0, False, Sweeper(store)
+        self._continued_lsn = ZERO_LSN
+        self._may_continue = False
+        self._sweeper = Sweeper(store)
         remove_continuation_files(engine)
 
     @property
@@ -69,7 +72,7 @@ class Checkpointer:
             return 0
         return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + max(self._file.base_lsn, self._continued_lsn)
 
-    async def take(self, *, needs_proof: bool = False) -> int:
+    async def take(self, *, needs_proof: bool = False) -> Lsn:
         """Publish a checkpoint at the visible LSN, unless a complete one exists already.
 
         With `needs_proof` it is proved if the rate limit allows, so that the earlier ones and their redo can go.
@@ -137,11 +140,11 @@ class Checkpointer:
             self._continuation.cancel()
             await asyncio.wait([self._continuation])
 
-    def _find_newest_complete_lsn(self) -> int:
+    def _find_newest_complete_lsn(self) -> Lsn:
         """Return -1 if there is no checkpoint. Raises StorageError if nothing may be published."""
         store = self._store
         store.check_history()
-        return max((checkpoint.lsn for checkpoint in store.select_complete(store.summarize())), default=-1)
+        return max((checkpoint.lsn for checkpoint in store.select_complete(store.summarize())), default=Lsn(-1))
 
     async def _publish_or_clean_up(self, needs_proof: bool) -> None:
         marker = self._engine.directory / IN_PROGRESS_MARKER

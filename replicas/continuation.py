@@ -9,6 +9,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util import subprocesses
+from aurora_mysql.util.lsn import Lsn
 
 _DIRECTORY = "continuation"
 
@@ -17,7 +18,7 @@ def remove_continuation_files(engine: Engine) -> None:
     shutil.rmtree(engine.directory / _DIRECTORY, ignore_errors=True)
 
 
-async def continue_checkpoint(engine: Engine, store: CheckpointStore, lsn: int) -> None:
+async def continue_checkpoint(engine: Engine, store: CheckpointStore, lsn: Lsn) -> None:
     """Publish a checkpoint at the durable `lsn`, within the engine's limits. Raises OSError or StorageError."""
     options = {
         "data-dir": store.directory.parent,

@@ -18,6 +18,7 @@ from typing import BinaryIO
 from aurora_mysql.core._native import STORE_FORMAT_VERSION
 from aurora_mysql.engine.rowstore.store_file import measure_reserve
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.lsn import Lsn
 
 #: The `link` of a request's header. Earlier releases close a link whose version they don't know.
 LINK = "row store"
@@ -41,7 +42,7 @@ def parse_size(line: bytes) -> int:
 
 
 def copy_running(
-    source: Path, target: Path, port: int, token: str, newest: tuple[int, int], on_step: Callable[[], None]
+    source: Path, target: Path, port: int, token: str, newest: tuple[Lsn, int], on_step: Callable[[], None]
 ) -> None:
     """Copy the file of the instance whose port for links is `port`, while that instance holds a saved state.
 

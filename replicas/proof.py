@@ -37,6 +37,7 @@ from aurora_mysql.storage.chunks.index import get_index
 from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
 from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.util import subprocesses
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact
 from aurora_mysql.util.threads import start_thread
@@ -88,13 +89,13 @@ async def verify_checkpoint(
     return float(stdout)
 
 
-def prove_file(path: Path, root: RootKey | None, lsn: int, time_us: int) -> None:
+def prove_file(path: Path, root: RootKey | None, lsn: Lsn, time_us: int) -> None:
     """Read all tables of a file in this process. Raises DamagedFileError or duckdb.Error."""
     with open_read_only(path, root) as connection:
         _verify(connection, lsn, time_us, lambda _: True)
 
 
-def _verify(connection: duckdb.DuckDBPyConnection, lsn: int, time_us: int, needs_scan: Callable[[str], bool]) -> None:
+def _verify(connection: duckdb.DuckDBPyConnection, lsn: Lsn, time_us: int, needs_scan: Callable[[str], bool]) -> None:
     memory = MemoryLimit(connection, _MEMORY_BYTES)
     meta = dict(connection.execute("SELECT k, v FROM aurora_meta").fetchall())
     last_commit = (

@@ -11,12 +11,13 @@ from aurora_mysql.storage.cache.fetcher import ChunkFetcher, StoredFile
 from aurora_mysql.storage.cache.geometry import BLOCK_BYTES
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.quorum.layout import Record
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.checked_file import DamagedBlock
 
 log = logging.getLogger(__name__)
 
 #: Yields the durable records from an LSN on, from the volume or the archive, up to the first that is missing.
-ReadRedo = Callable[[int], Iterable[Record]]
+ReadRedo = Callable[[Lsn], Iterable[Record]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,16 +26,16 @@ class RebuildCheck:
 
     store: CheckpointStore
     read_redo: ReadRedo
-    last_lsn: int
+    last_lsn: Lsn
 
     def verify(self, checkpoint: Checkpoint | None) -> None:
         """Read `checkpoint`, which is None for the empty database, and the redo after it."""
-        self.verify_redo(0 if checkpoint is None else checkpoint.lsn)
+        self.verify_redo(ZERO_LSN if checkpoint is None else checkpoint.lsn)
         if checkpoint is not None:
             self.store.check_key(checkpoint)
             verify_chunks(self.store, (*checkpoint.chunks, *checkpoint.redo))
 
-    def verify_redo(self, after_lsn: int) -> None:
+    def verify_redo(self, after_lsn: Lsn) -> None:
         next_lsn = after_lsn + 1
         for record in self.read_redo(next_lsn) if next_lsn <= self.last_lsn else ():
             if record.lsn != next_lsn:

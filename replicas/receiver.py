@@ -41,6 +41,7 @@ from aurora_mysql.redo.frames import (
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.storage.remote.methods import RecordFields
+from aurora_mysql.util.lsn import Lsn
 from replicas.prepared_indexes import apply_prepared_indexes, set_prepared_indexes
 from replicas.replay import install_batch, read_batch
 from replicas.stream_link import StreamLink
@@ -58,9 +59,9 @@ _SYNC_FRAME = encode_frame(SYNC, None)
 class ReadableVolume(Protocol):
     """The part of `VolumeReader` that the receiver needs."""
 
-    def first_lsn(self) -> int: ...
+    def first_lsn(self) -> Lsn: ...
 
-    def read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]: ...
+    def read(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]: ...
 
 
 class RedoUnavailableError(StorageError):
@@ -109,7 +110,7 @@ class Receiver:
         self.knows_stored_tables = False
         self.sync = WriterSync()
         #: The VDL in the first handshake with a writer, or None until then.
-        self.first_writer_vdl: int | None = None
+        self.first_writer_vdl: Lsn | None = None
 
     @property
     def target(self) -> tuple[int, int]:
@@ -122,12 +123,12 @@ class Receiver:
         return () if heartbeat is None else heartbeat[3]
 
     @property
-    def progress(self) -> Mapping[str, int]:
+    def progress(self) -> Mapping[str, Lsn]:
         """Each reader's LSN, as last reported by the writer of a multi-machine cluster."""
         return self._read_status(PROGRESS) or {}
 
     @property
-    def oldest_views(self) -> Mapping[str, int]:
+    def oldest_views(self) -> Mapping[str, Lsn]:
         """The LSN of each instance's oldest snapshot, as last reported by the writer."""
         return self._read_status(READ_VIEWS) or {}
 
@@ -155,7 +156,7 @@ class Receiver:
             await asyncio.gather(task, return_exceptions=True)
         await self._wait_for_ingestion()
 
-    async def catch_up(self, to_lsn: int) -> None:
+    async def catch_up(self, to_lsn: Lsn) -> None:
         """Bring the engine up to the VDL `to_lsn` by reading the storage copies directly.
 
         Raises:
@@ -170,13 +171,13 @@ class Receiver:
         finally:
             reporting.cancel()
 
-    async def _log_replay(self, from_lsn: int, to_lsn: int) -> None:
+    async def _log_replay(self, from_lsn: Lsn, to_lsn: Lsn) -> None:
         while from_lsn < to_lsn:
             await asyncio.sleep(_LOG_INTERVAL_S)
             lsn = self._engine.visible_lsn
             log.info("replaying redo: %d%% (LSN %d of %d)", 100 * (lsn - from_lsn) // (to_lsn - from_lsn), lsn, to_lsn)
 
-    async def _replay(self, to_lsn: int) -> None:
+    async def _replay(self, to_lsn: Lsn) -> None:
         assembler = CommitAssembler(self._engine.directory)
         next_lsn = self._engine.visible_lsn + 1
         records = self._read_records(next_lsn, to_lsn)
@@ -192,7 +193,7 @@ class Receiver:
         if assembler.partial:
             raise StorageError(f"record {to_lsn} is a VDL but does not end a commit")
 
-    def _read_records(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def _read_records(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         """Yield the records. A new read scans its segment again, so one begins only if the copies may have changed."""
         began_lsn = None
         while from_lsn <= to_lsn and from_lsn != began_lsn:
@@ -201,7 +202,7 @@ class Receiver:
                 from_lsn = record.lsn + 1
                 yield record
 
-    async def _ingest(self, commits: Sequence[Commit], vdl: int) -> None:
+    async def _ingest(self, commits: Sequence[Commit], vdl: Lsn) -> None:
         """Ingest commits, shielded from cancellation: an unfinished schema change would otherwise be applied twice."""
         if self._engine.try_ingest(commits, vdl):
             return
@@ -335,7 +336,7 @@ class Receiver:
         link.native.report(self._cpu_percent(), wants_heartbeat)
         link.native.send(encode_frame(PRESSURE, pressure))
 
-    async def _ingest_records(self, assembler: CommitAssembler, vdl: int, records: Sequence[RecordFields]) -> None:
+    async def _ingest_records(self, assembler: CommitAssembler, vdl: Lsn, records: Sequence[RecordFields]) -> None:
         """Ingest the commits that `records` complete. The core has checked that no record is missing."""
 
         def assemble() -> list[Commit]:

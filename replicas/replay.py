@@ -13,6 +13,7 @@ from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.codec import CommitAssembler, is_large_record
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
+from aurora_mysql.util.lsn import Lsn
 
 _BATCH_COMMITS = 500
 _BATCH_BYTES = 16 << 20
@@ -21,7 +22,7 @@ _BATCH_BYTES = 16 << 20
 Batch = list[Record | Commit]
 
 
-def read_batch(assembler: CommitAssembler, records: Iterator[Record], from_lsn: int) -> tuple[Batch, int]:
+def read_batch(assembler: CommitAssembler, records: Iterator[Record], from_lsn: Lsn) -> tuple[Batch, Lsn]:
     """Return a bounded batch of commits starting at `from_lsn`, and the last LSN read. Call this on a worker thread."""
     batch: Batch = []
     last_lsn, size_bytes = from_lsn - 1, 0

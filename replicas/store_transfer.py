@@ -20,6 +20,7 @@ from typing import BinaryIO, TypeVar
 from aurora_mysql.core._native import STORE_FORMAT_VERSION, StoreError
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.lsn import Lsn
 from replicas.local_store_copy import LINK, MAX_MESSAGE_BYTES, parse_size
 
 log = logging.getLogger(__name__)
@@ -135,7 +136,7 @@ class StoreSender:
                 return
             match header.get("newest"):
                 case [int(lsn), int(time_us)]:
-                    await self._hold_for_clone(channel, (lsn, time_us))
+                    await self._hold_for_clone(channel, (Lsn(lsn), time_us))
                 case _:
                     await self._send(channel)
             log.info("%s has copied the row store", header.get("reader"))
@@ -161,7 +162,7 @@ class StoreSender:
             lease.check()
         await channel.send({"size_bytes": lease.size_bytes})
 
-    async def _hold_for_clone(self, channel: _Channel, newest: tuple[int, int]) -> None:
+    async def _hold_for_clone(self, channel: _Channel, newest: tuple[Lsn, int]) -> None:
         """Hold a saved state while a process on this machine copies the file, and confirm each of its steps."""
         try:
             async with self._row_store.saver.hold(newest) as lease:

@@ -11,15 +11,16 @@ from aurora_mysql.redo.header import find_first_lsn, peek_commit_time
 from aurora_mysql.storage.checkpoints.redo_archive import ArchivedObject, RedoArchive, RedoRange
 from aurora_mysql.storage.chunks.store import map_ordered
 from aurora_mysql.storage.quorum.layout import Record
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 #: Returns the durable records in a range of LSNs, up to the first that is missing.
-ReadRedo = Callable[[int, int], Iterable[Record]]
+ReadRedo = Callable[[Lsn, Lsn], Iterable[Record]]
 
 #: Objects are read ahead on this many threads, each with up to two objects in memory.
 _READ_THREADS = 4
 
 
-def read_archive(archive: RedoArchive, from_lsn: int, to_lsn: int, previous_us: int = 0) -> Iterator[Record]:
+def read_archive(archive: RedoArchive, from_lsn: Lsn, to_lsn: Lsn, previous_us: int = 0) -> Iterator[Record]:
     """Yield the archived records in the range, up to the first that is missing.
 
     `previous_us` is the time of the commit that has the record before `from_lsn`, or 0 if that is unknown.
@@ -50,7 +51,7 @@ def find_last_time(records: Sequence[Record]) -> int:
 
 
 def _fetch_chain(
-    archive: RedoArchive, from_lsn: int, to_lsn: int, rejected: Collection[RedoRange]
+    archive: RedoArchive, from_lsn: Lsn, to_lsn: Lsn, rejected: Collection[RedoRange]
 ) -> Iterator[tuple[RedoRange, ArchivedObject | StorageError]]:
     def list_needed() -> Iterator[RedoRange]:
         for span in archive.find_chain(from_lsn, excluded=rejected) if from_lsn <= to_lsn else ():
@@ -67,7 +68,7 @@ def _fetch_chain(
     return map_ordered(fetch, list_needed(), _READ_THREADS)
 
 
-def _select_continuation(content: ArchivedObject | StorageError, next_lsn: int, previous_us: int) -> list[Record]:
+def _select_continuation(content: ArchivedObject | StorageError, next_lsn: Lsn, previous_us: int) -> list[Record]:
     """Return the object's records from `next_lsn` on. Raises StorageError unless they follow the given commit."""
     if isinstance(content, StorageError):
         raise content
@@ -81,10 +82,10 @@ def _select_continuation(content: ArchivedObject | StorageError, next_lsn: int, 
 
 def read_with_archive(
     read_volume: ReadRedo,
-    find_volume_start: Callable[[], int],
+    find_volume_start: Callable[[], Lsn],
     archive: RedoArchive,
-    from_lsn: int,
-    to_lsn: int,
+    from_lsn: Lsn,
+    to_lsn: Lsn,
     previous_us: int = 0,
 ) -> Iterator[Record]:
     """Yield the records in the range from the volume, and those that it no longer has from the archive."""
@@ -110,7 +111,7 @@ def read_with_archive(
             yield from track(read_archive(archive, next_lsn, end_lsn, find_last_time(last_commit) or previous_us))
 
 
-def find_last_commit(archive: RedoArchive, from_lsn: int) -> int:
+def find_last_commit(archive: RedoArchive, from_lsn: Lsn) -> Lsn:
     """Return the LSN at which the archive's last complete commit ends, or 0 if it has nothing from `from_lsn` on.
 
     Raises:
@@ -127,10 +128,10 @@ def find_last_commit(archive: RedoArchive, from_lsn: int) -> int:
                 raise
         else:
             return record.lsn if record.cpl else find_first_lsn(record) - 1
-    return 0
+    return ZERO_LSN
 
 
-def find_end_before(archive: RedoArchive, from_lsn: int, until_us: int) -> int | None:
+def find_end_before(archive: RedoArchive, from_lsn: Lsn, until_us: int) -> Lsn | None:
     """Return an LSN at which a commit ends, and after which all commits are later than `until_us`, or None.
 
     Only names are listed, so a damaged object after that LSN does no harm.

@@ -29,6 +29,7 @@ from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.gil import yield_gil
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.threads import start_thread
 
 log = logging.getLogger(__name__)
@@ -90,7 +91,7 @@ class Archiver:
         self,
         store: CheckpointStore,
         reader: VolumeReader,
-        get_vdl: Callable[[], int],
+        get_vdl: Callable[[], Lsn],
         *,
         limit_bytes: int,
         may_shorten: bool,
@@ -99,7 +100,7 @@ class Archiver:
         self._store, self._reader, self._get_vdl = store, reader, get_vdl
         self._limit_bytes, self._may_shorten, self._upload_settings = limit_bytes, may_shorten, upload_settings
         #: The bucket has the volume's records below this LSN; 0 until the bucket has been listed.
-        self._next_lsn = 0
+        self._next_lsn = ZERO_LSN
         self.history = HistoryCheck(store, reader, get_vdl)
         #: The last record that was archived, and the time of its commit.
         self._last_archived = 0, 0
@@ -108,9 +109,9 @@ class Archiver:
         self._stopped, self._upload_lock = threading.Event(), threading.Lock()
 
     @property
-    def archived_lsn(self) -> int:
+    def archived_lsn(self) -> Lsn:
         """The LSN up to which this writer has found or put the volume's records in the bucket."""
-        return max(self._next_lsn - 1, 0)
+        return max(self._next_lsn - 1, ZERO_LSN)
 
     @property
     def is_current(self) -> bool:
@@ -161,7 +162,7 @@ class Archiver:
             if not any(errors):
                 self._behind_since_s, self._complete_us = began_s, began_us
 
-    def _upload_redo(self, vdl: int) -> None:
+    def _upload_redo(self, vdl: Lsn) -> None:
         if self._next_lsn > vdl:
             return
         # Redo that no restore point needs may have left the volume before its turn.
@@ -171,12 +172,12 @@ class Archiver:
         for span in self._archive(self._next_lsn, vdl):
             self._next_lsn = span.last_lsn + 1
 
-    def upload_again(self, from_lsn: int, to_lsn: int) -> None:
+    def upload_again(self, from_lsn: Lsn, to_lsn: Lsn) -> None:
         """Upload records that the bucket has lost. Raises StorageError."""
         for span in self._archive(from_lsn, to_lsn):
             self._store.archive.mark_damaged(span, is_damaged=False)
 
-    def release(self, needed_lsn: int, *, is_disk_full: bool = False) -> int:
+    def release(self, needed_lsn: Lsn, *, is_disk_full: bool = False) -> Lsn:
         """Expire the archived redo below `needed_lsn`, and return the LSN below which the volume needs no redo.
 
         The result is higher than `needed_lsn` if the volume exceeds its limit, or if a bucket can relieve its full
@@ -201,7 +202,7 @@ class Archiver:
         self._behind_since_s, self._error = None, ""
         return needed_lsn
 
-    def _spill_to_zones(self, needed_lsn: int, wanted_lsn: int) -> int:
+    def _spill_to_zones(self, needed_lsn: Lsn, wanted_lsn: Lsn) -> Lsn:
         """Archive the redo between the two LSNs, and return how far the volume may now be truncated."""
         self._behind_since_s = self._behind_since_s or time.monotonic()
         next_lsn = needed_lsn
@@ -222,7 +223,7 @@ class Archiver:
             self._report("")
         return max(needed_lsn, min(next_lsn, wanted_lsn))
 
-    def _shorten_window(self, needed_lsn: int) -> int:
+    def _shorten_window(self, needed_lsn: Lsn) -> Lsn:
         """Give up the oldest restore points, and return the LSN from which the others need redo."""
         store = self._store
         if store.oldest_checkpoint_lsn() + 1 <= needed_lsn:
@@ -236,14 +237,14 @@ class Archiver:
             )
         return oldest_lsn
 
-    def _find_unarchived(self, from_lsn: int, enough_lsn: float = math.inf) -> int:
+    def _find_unarchived(self, from_lsn: Lsn, enough_lsn: float = math.inf) -> Lsn:
         """Return the first record from `from_lsn` on that the archive lacks, or any LSN from `enough_lsn` on."""
         for span in self._store.archive.find_chain(from_lsn, durable=True):
             if (from_lsn := span.last_lsn + 1) >= enough_lsn:
                 break
         return from_lsn
 
-    def _archive(self, from_lsn: int, to_lsn: int) -> Iterator[RedoRange]:
+    def _archive(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[RedoRange]:
         """Archive the records in the range, and yield each object once it is durable. Raises StorageError."""
         records, (last_lsn, previous_us) = self._reader.read(from_lsn, to_lsn), self._last_archived
         if last_lsn != from_lsn - 1:
@@ -279,7 +280,7 @@ class Archiver:
         self._error = error
 
 
-def _take_batch(records: Iterator[Record], first_lsn: int) -> list[Record]:
+def _take_batch(records: Iterator[Record], first_lsn: Lsn) -> list[Record]:
     """Return the records for one object. Raises StorageError if the first is missing."""
     batch, size_bytes = list[Record](), 0
     for record in _pace(records):

@@ -39,6 +39,7 @@ from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
 from aurora_mysql.redo.spilled_changes import spill_changes
 from aurora_mysql.util import subprocesses
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.session import SessionContext
@@ -62,7 +63,7 @@ class BacktrackDocument(TypedDict):
     error: str
     to: str
     before: str
-    lsn: int
+    lsn: Lsn
     rows: int
     change_records: int
     filled_tables: int
@@ -89,7 +90,7 @@ class BacktrackState:
     error: str = ""
     to: str = ""
     before: str = ""
-    lsn: int = 0
+    lsn: Lsn = ZERO_LSN
     rows: int = 0
     change_records: int = 0
     filled_tables: int = 0
@@ -148,7 +149,7 @@ class Backtrack:
         self._filled: dict[int, Table] = {}
         #: The commits that have filled those tables, which the diff counts too.
         self._fill_commits = 0
-        self._collected_lsn = 0
+        self._collected_lsn = ZERO_LSN
         self._directory = engine.directory / "backtrack"
 
     async def run(self, until_us: int) -> BacktrackState:
@@ -209,7 +210,7 @@ class Backtrack:
             await asyncio.to_thread(self._read, diff, self._collected_lsn + 1, to_lsn)
             self._collected_lsn = to_lsn
 
-    def _read(self, diff: RedoDiff, from_lsn: int, to_lsn: int) -> None:
+    def _read(self, diff: RedoDiff, from_lsn: Lsn, to_lsn: Lsn) -> None:
         assembler = CommitAssembler(self._engine.directory)
         next_lsn = from_lsn
         for record in self._history.read_redo(self._read_redo, from_lsn, to_lsn):

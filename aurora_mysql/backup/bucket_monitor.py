@@ -37,6 +37,7 @@ from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import write_quorum
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.gil import yield_gil
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 from aurora_mysql.util.threads import start_thread
 
 log = logging.getLogger(__name__)
@@ -60,7 +61,7 @@ class _ChunkFindings:
     """The chunks that the bucket lacks, and the checkpoints and snapshots that need them."""
 
     missing: frozenset[str] = frozenset()
-    checkpoint_lsns: frozenset[int] = frozenset()
+    checkpoint_lsns: frozenset[Lsn] = frozenset()
     snapshots: Mapping[str, int] = dataclasses.field(default_factory=dict)
 
 
@@ -93,7 +94,8 @@ class BucketMonitor:
         self._failure: tuple[float, str] | None = None
         self._is_full_requested = self._awaits_checkpoint = self._has_expired_redo = False
         #: The recent redo begins at this LSN. The gaps before it are those of the last full listing.
-        self._recent_lsn, self._gaps = 1, list[Gap]()
+        self._recent_lsn = FIRST_LSN
+        self._gaps: list[Gap] = []
         self._chunks, self._reuploaded = _ChunkFindings(), frozenset[str]()
         self._contents: object = None
         self._chunks_due_s = -math.inf
@@ -133,7 +135,7 @@ class BucketMonitor:
     def request_full_check(self) -> None:
         self._is_full_requested = True
 
-    def note_checkpoint(self, needed_lsn: int) -> None:
+    def note_checkpoint(self, needed_lsn: Lsn) -> None:
         """Note that a checkpoint has succeeded, and that the redo below `needed_lsn` is about to expire."""
         self._has_expired_redo |= needed_lsn > 1
         if self._awaits_checkpoint:
@@ -203,9 +205,9 @@ class BucketMonitor:
                     self._chunks_due_s = began_s + compute_listing_interval_s(states)
         summary = self._build_summary(known[CHECKPOINTS], is_full)
         bases = self._list_bases(known[CHECKPOINTS], summary)
-        if is_full and self._refill(gaps, min(bases).lsn + 1 if bases else 1):
+        if is_full and self._refill(gaps, min(bases).lsn + 1 if bases else FIRST_LSN):
             gaps, recent = self._list_redo(True)
-        after_gaps_lsn = max((gap.last_lsn + 1 for gap in gaps), default=1)
+        after_gaps_lsn = max((gap.last_lsn + 1 for gap in gaps), default=FIRST_LSN)
         self._gaps, self._recent_lsn = gaps, min((span.first_lsn for span in recent), default=after_gaps_lsn)
         self._report(summary, bases, known[SNAPSHOTS])
         if is_full:
@@ -216,7 +218,8 @@ class BucketMonitor:
 
     def _list_redo(self, is_full: bool) -> tuple[list[Gap], list[RedoRange]]:
         """Return all gaps in the uploaded redo, and the recent objects, which include the newest."""
-        from_lsn, recent = 1 if is_full else self._recent_lsn, list[RedoRange]()
+        from_lsn = FIRST_LSN if is_full else self._recent_lsn
+        recent: list[RedoRange] = []
         # The archiver has yet to look for the records that the volume has, if it has not uploaded anything.
         to_lsn = max(self._archiver.archived_lsn, self._reader.first_lsn() - 1)
         since_us = time.time_ns() // 1000 - round((RECENT_S + self._interval_s) * 1e6)
@@ -231,7 +234,7 @@ class BucketMonitor:
         gaps = find_gaps(list_spans(), from_lsn, to_lsn)
         return [gap for gap in self._gaps if gap.last_lsn < from_lsn] + gaps, recent
 
-    def _refill(self, gaps: list[Gap], needed_lsn: int) -> bool:
+    def _refill(self, gaps: list[Gap], needed_lsn: Lsn) -> bool:
         """Upload the missing records that the volume has. Return whether there were any."""
         from_lsn = max(needed_lsn, self._reader.first_lsn())
         ranges = [(max(gap.first_lsn, from_lsn), gap.last_lsn) for gap in gaps if gap.last_lsn >= from_lsn]
@@ -291,7 +294,7 @@ class BucketMonitor:
         if is_full:
             shortening = store.shortening.read() or shortening
         if not first_commit_us and self._reader.first_lsn() <= 1:
-            first_commit_us = find_commit_time(self._reader, 1)
+            first_commit_us = find_commit_time(self._reader, FIRST_LSN)
         elif not first_commit_us and is_full:
             first = next(store.archive.list_ranges(), None)
             first_commit_us = first.time_us if first is not None and first.first_lsn == 1 else 0
@@ -305,12 +308,12 @@ class BucketMonitor:
         return BucketSummary(first_commit_us, shortening, tuple(sorted(incomplete)))
 
     def _list_bases(self, checkpoints: _Manifests, summary: BucketSummary) -> list[Base]:
-        bases = [Base(0, summary.first_commit_us)] if summary.first_commit_us else []
+        bases = [Base(ZERO_LSN, summary.first_commit_us)] if summary.first_commit_us else []
         for name, state in checkpoints.items():
             if state is not None:
                 bases.append(Base(state.lsn, state.time_us, state.lsn not in summary.incomplete_lsns))
             elif name.isdigit():
-                bases.append(Base(int(name), 0, is_complete=False))
+                bases.append(Base(Lsn(name), 0, is_complete=False))
         return bases
 
     def _report(self, summary: BucketSummary, bases: list[Base], snapshots: _Manifests) -> None:

@@ -12,6 +12,7 @@ from aurora_mysql.backup.bucket_monitor import BucketMonitor
 from aurora_mysql.backup.scrub_schedule import ScrubSchedule
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.volume.reader import VolumeReader
+from aurora_mysql.util.lsn import Lsn
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +33,7 @@ class ContinuousBackup:
         self,
         store: CheckpointStore,
         reader: VolumeReader,
-        get_vdl: Callable[[], int],
+        get_vdl: Callable[[], Lsn],
         options: BackupOptions,
         *,
         upload_settings: Callable[[], None] = lambda: None,
@@ -76,7 +77,7 @@ class ContinuousBackup:
             problems=(*self.monitor.problems, *self.scrub_schedule.problems),
         )
 
-    def release(self, needed_lsn: int, *, is_disk_full: bool = False) -> int:
+    def release(self, needed_lsn: Lsn, *, is_disk_full: bool = False) -> Lsn:
         """Call :meth:`Archiver.release` after a checkpoint. This blocks."""
         self.monitor.note_checkpoint(needed_lsn)
         return self.archiver.release(needed_lsn, is_disk_full=is_disk_full)

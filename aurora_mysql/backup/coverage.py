@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 _MAX_NAMED = 3
 
@@ -14,15 +15,15 @@ _MAX_NAMED = 3
 class Gap(NamedTuple):
     """Records that no object has. `after_us` is the time of an earlier commit, or 0 if none is known."""
 
-    first_lsn: int
-    last_lsn: int
+    first_lsn: Lsn
+    last_lsn: Lsn
     after_us: int = 0
 
 
 class Base(NamedTuple):
     """A checkpoint or the empty database, on top of which a restore replays redo."""
 
-    lsn: int
+    lsn: Lsn
     time_us: int
     is_complete: bool = True
 
@@ -34,7 +35,7 @@ class Loss(NamedTuple):
     to_us: int | None
 
 
-def find_gaps(spans: Iterable[RedoRange], from_lsn: int, to_lsn: int) -> list[Gap]:
+def find_gaps(spans: Iterable[RedoRange], from_lsn: Lsn, to_lsn: Lsn) -> list[Gap]:
     """Return the records in the range that the `spans` lack. These are ordered by their last LSN, and may overlap."""
     runs: list[RedoRange] = []  # each is a series without a gap, with the time of its latest object
     for span in spans:
@@ -57,10 +58,10 @@ def find_losses(bases: Iterable[Base], gaps: Iterable[Gap], window_start_us: int
     if not ordered:
         return [Loss(0, None)]
 
-    def find_resumption(lsn: int) -> int | None:
+    def find_resumption(lsn: Lsn) -> int | None:
         return next((base.time_us for base in ordered if base.is_complete and base.lsn >= lsn), None)
 
-    found = [] if ordered[0].is_complete else [Loss(ordered[0].time_us, find_resumption(0))]
+    found = [] if ordered[0].is_complete else [Loss(ordered[0].time_us, find_resumption(ZERO_LSN))]
     for gap in gaps:
         if gap.last_lsn > ordered[0].lsn:
             base_us = max((base.time_us for base in ordered if base.lsn < gap.first_lsn), default=ordered[0].time_us)

@@ -31,6 +31,7 @@ from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES
 from aurora_mysql.storage.quorum.layout import Record, default_layout
 from aurora_mysql.storage.volume.reader import VolumeReader
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 
 
 class TimeNotRetainedError(StorageError):
@@ -49,7 +50,7 @@ class RestorePoint:
         store: CheckpointStore,
         read: ReadRedo,
         base: Checkpoint,
-        vdl: int,
+        vdl: Lsn,
         until_us: int | None,
         *,
         has_later_commits: bool = False,
@@ -114,7 +115,7 @@ class RestorePoint:
 class HistorySummary(NamedTuple):
     """The time and LSN of the earliest state, the checkpoints (newest first), and what has shortened the window."""
 
-    earliest: tuple[int, int]
+    earliest: tuple[int, Lsn]
     checkpoints: Sequence[Checkpoint]
     shortened_by: str | None
 
@@ -133,7 +134,7 @@ class BackupHistory:
         self,
         root: Path,
         cluster_id: str,
-        vdl: int | None,
+        vdl: Lsn | None,
         medium: ChunkBackend = ChunkBackend(),
         key: RootKey | None = None,
     ) -> None:
@@ -144,15 +145,15 @@ class BackupHistory:
         self.store = CheckpointStore(root / "volume", cluster_id, backend=medium, root=key, is_foreign=is_foreign)
         self._vdl = vdl
 
-    def vdl(self) -> int:
+    def vdl(self) -> Lsn:
         """Return the VDL. Raises StorageError if the volume can't be read."""
         return self.reader.recoverable_vdl() if self._vdl is None else self._vdl
 
-    def read_redo(self, read_volume: ReadRedo, from_lsn: int, to_lsn: int, previous_us: int = 0) -> Iterator[Record]:
+    def read_redo(self, read_volume: ReadRedo, from_lsn: Lsn, to_lsn: Lsn, previous_us: int = 0) -> Iterator[Record]:
         """Yield the records in the range from `read_volume` or the archive, up to the first that both lack."""
         return read_with_archive(read_volume, self.reader.first_lsn, self.store.archive, from_lsn, to_lsn, previous_us)
 
-    def earliest(self) -> tuple[int, int]:
+    def earliest(self) -> tuple[int, Lsn]:
         """Return the commit time (Unix microseconds) and LSN of the earliest restorable state.
 
         If the log is complete, that is the time of the first commit, which creates the administrator.
@@ -182,16 +183,16 @@ class BackupHistory:
             return [snapshot.name for snapshot in self.store.snapshots()]
         return sorted(self.store.record.list_names(SNAPSHOTS))
 
-    def _earliest(self, checkpoints: Sequence[Checkpoint]) -> tuple[int, int]:
+    def _earliest(self, checkpoints: Sequence[Checkpoint]) -> tuple[int, Lsn]:
         return self._find_log_start() or _find_earliest_archived(self.store, checkpoints)
 
-    def _find_log_start(self) -> tuple[int, int] | None:
+    def _find_log_start(self) -> tuple[int, Lsn] | None:
         """Return the earliest state if the volume has the complete log, and otherwise None."""
         if self.reader.first_lsn() > 1:
             return None
-        for record in self.reader.read(1, 1):
-            return peek_commit_time(record) or 1, 0
-        return 1, 0
+        for record in self.reader.read(FIRST_LSN, FIRST_LSN):
+            return peek_commit_time(record) or 1, ZERO_LSN
+        return 1, ZERO_LSN
 
     @contextmanager
     def at(self, until_us: int | None) -> Iterator[RestorePoint]:
@@ -219,7 +220,7 @@ def find_in_bucket(store: CheckpointStore, until_us: int | None, *, has_archive:
         StorageError: if that time is no longer retained, or the bucket can't be read.
     """
     checkpoints = store.all()
-    newest_lsn = checkpoints[0].lsn if checkpoints else 0
+    newest_lsn = checkpoints[0].lsn if checkpoints else ZERO_LSN
     base = _choose_base(store, checkpoints, newest_lsn, until_us, partial(_find_earliest_archived, store))
     read = partial(read_archive, store.archive, previous_us=base.commit_time_us)
     if until_us is not None and (end_lsn := find_end_before(store.archive, base.lsn + 1, until_us)) is not None:
@@ -230,14 +231,14 @@ def find_in_bucket(store: CheckpointStore, until_us: int | None, *, has_archive:
     return RestorePoint(store, read, base, last_lsn, until_us)
 
 
-def _find_earliest_archived(store: CheckpointStore, checkpoints: Sequence[Checkpoint]) -> tuple[int, int]:
+def _find_earliest_archived(store: CheckpointStore, checkpoints: Sequence[Checkpoint]) -> tuple[int, Lsn]:
     first = next(store.archive.list_ranges(), None)
     return _choose_earliest(first.time_us if first is not None and first.first_lsn == 1 else 0, checkpoints)
 
 
-def _choose_earliest(first_commit_us: int, checkpoints: Sequence[Checkpoint]) -> tuple[int, int]:
+def _choose_earliest(first_commit_us: int, checkpoints: Sequence[Checkpoint]) -> tuple[int, Lsn]:
     if first_commit_us:
-        return first_commit_us, 0
+        return first_commit_us, ZERO_LSN
     if not checkpoints:
         raise StorageError("there is no checkpoint, and the start of the log has been removed; restore a snapshot")
     oldest = min(checkpoints, key=lambda checkpoint: checkpoint.lsn)
@@ -247,9 +248,9 @@ def _choose_earliest(first_commit_us: int, checkpoints: Sequence[Checkpoint]) ->
 def _choose_base(
     store: CheckpointStore,
     checkpoints: Sequence[Checkpoint],
-    vdl: int,
+    vdl: Lsn,
     until_us: int | None,
-    find_earliest: Callable[[Sequence[Checkpoint]], tuple[int, int]],
+    find_earliest: Callable[[Sequence[Checkpoint]], tuple[int, Lsn]],
 ) -> Checkpoint:
     """Return the newest of `checkpoints` that is not later than `until_us`, or else the empty database.
 
@@ -267,7 +268,7 @@ def _choose_base(
         raise TimeNotRetainedError(
             f"{format_instant(until_us)} is before the earliest time that can be reached, {format_instant(earliest_us)}"
         )
-    return Checkpoint(0, 0, 1, store.cluster_id, ())
+    return Checkpoint(ZERO_LSN, 0, 1, store.cluster_id, ())
 
 
 class BacktrackWindow(TypedDict):

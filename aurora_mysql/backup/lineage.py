@@ -19,6 +19,7 @@ from aurora_mysql.redo.header import find_first_lsn, peek_commit_time
 from aurora_mysql.storage.checkpoints.redo_archive import DamagedObjectError, RedoArchive, RedoRange
 from aurora_mysql.storage.checkpoints.store import OTHER_HISTORY, Checkpoint, CheckpointStore
 from aurora_mysql.storage.volume.reader import VolumeReader
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -26,7 +27,7 @@ log = logging.getLogger(__name__)
 _MAX_OWN_SPANS = 4096
 
 
-def find_commit_time(reader: VolumeReader, lsn: int) -> int:
+def find_commit_time(reader: VolumeReader, lsn: Lsn) -> int:
     """Return the time of the commit that has the record `lsn`, or 0 if the volume can't supply its beginning."""
     for record in reader.read(lsn, lsn) if lsn > 0 else ():
         first_lsn = find_first_lsn(record)
@@ -43,7 +44,7 @@ def is_foreign_checkpoint(reader: VolumeReader, checkpoint: Checkpoint) -> bool:
     return checkpoint.lsn > reader.recoverable_vdl()
 
 
-def is_foreign_span(reader: VolumeReader, archive: RedoArchive, span: RedoRange, vdl: int) -> bool:
+def is_foreign_span(reader: VolumeReader, archive: RedoArchive, span: RedoRange, vdl: Lsn) -> bool:
     """Return True if the archived object has a record that the volume lacks, or that differs from the volume's.
 
     Raises:
@@ -70,7 +71,7 @@ class HistoryCheck:
         conflict: why the cluster must leave the bucket alone; empty if it may write, and None before the first check.
     """
 
-    def __init__(self, store: CheckpointStore, reader: VolumeReader, get_vdl: Callable[[], int]) -> None:
+    def __init__(self, store: CheckpointStore, reader: VolumeReader, get_vdl: Callable[[], Lsn]) -> None:
         self._store, self._reader, self._get_vdl = store, reader, get_vdl
         self.conflict: str | None = None
         self._compared: set[RedoRange] | None = None

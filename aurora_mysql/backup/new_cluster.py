@@ -23,6 +23,7 @@ from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.private_files import make_private
 
 log = logging.getLogger(__name__)
@@ -39,7 +40,7 @@ class CreatedCluster:
     """
 
     cluster_id: str
-    lsn: int
+    lsn: Lsn
     time_us: int
     chunks: int
     shared: bool
@@ -73,7 +74,7 @@ def create_from_checkpoint(
     source: ChunkStore,
     base: Checkpoint,
     redo_chunks: Iterable[bytes] | None,
-    end: Callable[[], tuple[int, int]],
+    end: Callable[[], tuple[Lsn, int]],
     *,
     share: bool,
     progress: Callable[[int], None],

@@ -25,10 +25,11 @@ from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkStore
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
-_MAX_LSN = (1 << 63) - 1
+_MAX_LSN = Lsn((1 << 63) - 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +37,7 @@ class SalvagedState:
     """A checkpoint, and the last commit that the copies have after it."""
 
     base: Checkpoint
-    lsn: int
+    lsn: Lsn
     time_us: int
 
 
@@ -76,7 +77,7 @@ class Salvage:
         """
         checkpoints = self._manifests.read_all(CHECKPOINTS, self._cluster_id).values()
         intact = filter(self.is_intact, sorted(checkpoints, key=lambda checkpoint: checkpoint.lsn, reverse=True))
-        base = next(intact, Checkpoint(0, 0, 1, self._cluster_id, ()))
+        base = next(intact, Checkpoint(ZERO_LSN, 0, 1, self._cluster_id, ()))
         state, commit_us = SalvagedState(base, base.lsn, base.time_us), base.time_us
         for record in self._read(base.lsn + 1, _MAX_LSN):
             began_us = peek_commit_time(record)
@@ -123,7 +124,7 @@ class Salvage:
         if last_lsn != state.lsn:
             raise StorageError(f"record {last_lsn + 1} can no longer be read")
 
-    def _read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def _read(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         """Yield records in order until no copy has the next one."""
         next_lsn, round_began_at = from_lsn, None
         while next_lsn != round_began_at:

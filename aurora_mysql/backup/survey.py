@@ -8,13 +8,14 @@ from aurora_mysql.backup.coverage import Base, describe_damage, describe_missing
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
 from aurora_mysql.storage.checkpoints.references import ChunkListing
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 
 #: A running writer may publish a checkpoint this much earlier than it uploads the redo before it.
 _UPLOAD_DELAY_US = 60_000_000
 LACKS_LAST_COMMITS = "the bucket lacks the last commits"
 
 
-def reaches_lsn(store: CheckpointStore, lsn: int) -> bool:
+def reaches_lsn(store: CheckpointStore, lsn: Lsn) -> bool:
     """Return whether the bucket's newest redo or checkpoint includes the record `lsn`. Raises StorageError."""
     if not lsn or any(store.archive.list_ranges(lsn, intact=True)):
         return True
@@ -36,8 +37,8 @@ def list_damage(store: CheckpointStore, *, has_archive: bool) -> list[str]:
         elif missing := listing.find_missing(snapshot):
             damaged[name] = describe_missing_chunks(len(missing))
     bases = [Base(one.lsn, one.time_us, not listing.find_missing(one)) for one in checkpoints]
-    bases += [Base(0, span.time_us) for span in spans[:1] if span.first_lsn == 1]
+    bases += [Base(ZERO_LSN, span.time_us) for span in spans[:1] if span.first_lsn == 1]
     settled_us = time.time_ns() // 1000 - _UPLOAD_DELAY_US
     ends = [*(span.last_lsn for span in spans[-1:]), *(one.lsn for one in checkpoints if one.created_us < settled_us)]
-    gaps = find_gaps(spans, 1, max(ends, default=0)) if has_archive else []
+    gaps = find_gaps(spans, FIRST_LSN, max(ends, default=ZERO_LSN)) if has_archive else []
     return describe_damage(find_losses(bases, gaps, 0) if bases else [], damaged)

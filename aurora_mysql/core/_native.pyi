@@ -21,6 +21,7 @@ from aurora_mysql.core.types import (
     Template,
     WriterOptions,
 )
+from aurora_mysql.util.lsn import Lsn
 
 _Arguments = TypeVarTuple("_Arguments")
 _Result = TypeVar("_Result")
@@ -62,7 +63,7 @@ _Folded: TypeAlias = tuple[
 _LongStatement: TypeAlias = tuple[
     str, _Row, _Row, list[list[int]], list[bytes], set[int], set[int], int, tuple[TextRows, tuple[int, int, int]] | None
 ]
-_Effects: TypeAlias = tuple[int, int, int | None, int | None, int, object, int]
+_Effects: TypeAlias = tuple[int, int, int | None, int | None, Lsn, object, int]
 _PostgresqlState: TypeAlias = tuple[bool, int | None, bool, bool, object, list[tuple[int, int]]]
 _Departure: TypeAlias = tuple[
     _Effects,
@@ -228,11 +229,11 @@ class InstalledRecords:
     """Holds the records of a `CommitBatch`. Changes have the fields that :func:`decode_changes` returns."""
 
     def join_changes(self) -> list[tuple[Any, ...]]: ...
-    def list_commits(self) -> list[tuple[int, int, int, list[tuple[Any, ...]], dict[int, int], int]]:
+    def list_commits(self) -> list[tuple[Lsn, int, int, list[tuple[Any, ...]], dict[int, int], int]]:
         """Return the LSN, epoch, time, changes, counters and size of each commit."""
     def list_records(
         self, tables: Sequence[int], counters: Sequence[int]
-    ) -> list[tuple[int, int, list[bytes], int]]: ...
+    ) -> list[tuple[Lsn, int, list[bytes], int]]: ...
 
 @final
 class Installer:
@@ -242,8 +243,8 @@ class Installer:
     def fileno(self) -> int:
         """Return a timer that is readable from when a collection is due until :meth:`reset_timer`."""
     @property
-    def visible_lsn(self) -> int: ...
-    def install(self, lsn: int, epoch: int, content: object) -> int:
+    def visible_lsn(self) -> Lsn: ...
+    def install(self, lsn: Lsn, epoch: int, content: object) -> Lsn:
         """Queue a durable payload, or an object for :meth:`take_waiting`. Return the visible LSN."""
     def add_target(self, id: int, table: Table, max_rows: int, max_bytes: int, min_bulk_rows: int) -> None:
         """Let the core write a table's later commits to `table`. The installer must be paused and collected."""
@@ -257,11 +258,11 @@ class Installer:
     def collect(
         self,
     ) -> (
-        tuple[InstalledRecords, int, int, int, int, int, int, dict[int, int], dict[int, tuple[int, int, int, int]]]
+        tuple[InstalledRecords, Lsn, Lsn, int, int, int, int, dict[int, int], dict[int, tuple[Lsn, int, int, int]]]
         | None
     ):
         """Return the fields of a `CommitBatch` with the uncollected records, if there are any."""
-    def take_waiting(self) -> list[tuple[int, int, Any]]:
+    def take_waiting(self) -> list[tuple[Lsn, int, Any]]:
         """Return the LSN, the epoch, and the payload or Python's object of each record that is not visible yet."""
     def report_visible(self) -> None:
         """Install the records that have arrived during a pause, and finish the commits that are now visible."""
@@ -403,7 +404,7 @@ class CommitPipeline:
     def watch_all(self) -> list[int]:
         """Have :meth:`poll` report all pending commits that have not timed out, and return their tickets."""
     def time_out(self, timeout_s: float) -> None: ...
-    def poll(self) -> tuple[list[tuple[int, CommitOutcome, int, list[int]]], bool]:
+    def poll(self) -> tuple[list[tuple[int, CommitOutcome, Lsn, list[int]]], bool]:
         """Return the ticket, outcome, LSN and unanswered sessions of each notice, and whether a commit is slow."""
     @property
     def is_throttled(self) -> bool: ...
@@ -423,7 +424,7 @@ class Core:
         """Reset the descriptor. Return the sessions to take back, the owners whose waits have ended, the transactions
         whose watched read views have ended, and the sessions and tickets of the reads that need a SYNC."""
     def stop(self) -> None: ...
-    def publish(self, collected_lsn: int, is_writer: bool, is_write_guarded: bool) -> None: ...
+    def publish(self, collected_lsn: Lsn, is_writer: bool, is_write_guarded: bool) -> None: ...
     def publish_table(self, id: int, table: Table | None) -> None:
         """Make a table readable or unreadable. A readable table must have every visible commit."""
     def set_deadline(self, monotonic_s: float) -> None:
@@ -433,7 +434,7 @@ class Core:
     def keep_commit_mark(self, file: IO[bytes], token: int) -> None: ...
     def follow_commit_mark(self, path: Path) -> None:
         """Open the mark that a file names. This waits for the disk, and raises OSError."""
-    def find_newest_lsn(self) -> int | None:
+    def find_newest_lsn(self) -> Lsn | None:
         """Return an LSN that includes every acknowledged commit, if the writer's commit mark proves one."""
     def resume_reads(self, reads: Sequence[tuple[int, int]]) -> None:
         """Continue the reads with these tickets. Ticket 0 makes a session's read prove its freshness again."""
@@ -441,12 +442,12 @@ class Core:
         """Choose whether the transactions that have not written yet record the order of their writes."""
     def keep_key_changes(self) -> None:
         """Remember from now on which rows leave their primary keys, for :meth:`follow_row`."""
-    def follow_row(self, table: int, key: _Row, key_kinds: Sequence[str], seen_lsn: int) -> tuple[str, _Row]:
+    def follow_row(self, table: int, key: _Row, key_kinds: Sequence[str], seen_lsn: Lsn) -> tuple[str, _Row]:
         """Say whether the row with a normalized key is "unmoved", "moved", "deleted" or "unknown", with its new key."""
-    def get_horizon_lsn(self) -> int: ...
-    def list_views_before(self, lsn: int) -> list[tuple[int, int]]:
+    def get_horizon_lsn(self) -> Lsn: ...
+    def list_views_before(self, lsn: Lsn) -> list[tuple[int, Lsn]]:
         """Return the transaction id and the LSN of each older read view."""
-    def watch_view(self, transaction: int, lsn: int) -> bool:
+    def watch_view(self, transaction: int, lsn: Lsn) -> bool:
         """Have :meth:`poll` report the end of a read view in the core. Return False if the view has ended already."""
     def list_transactions(self) -> list[Transaction]: ...
     def list_writers(self, table: int) -> list[Transaction]:
@@ -506,7 +507,7 @@ class Transaction:
     is_active: bool
     is_read_only: bool
     #: 0 without a read view.
-    view_lsn: int
+    view_lsn: Lsn
     holds_view: bool
     has_writes: bool
     rows_written: int
@@ -520,7 +521,7 @@ class Transaction:
     def uses_table(self, table: int) -> bool: ...
     def add_table(self, table: int) -> None: ...
     def list_tables(self) -> list[int]: ...
-    def open_view(self) -> int:
+    def open_view(self) -> Lsn:
         """Return the LSN of the read view. A new one is at the collected LSN."""
     def end_view(self) -> None: ...
     def list_written_tables(self) -> list[int]:
@@ -543,7 +544,7 @@ class Transaction:
     def fits_in_memory(self, size_bytes: int) -> bool: ...
     def read_history(self, start: int, size_bytes: int) -> tuple[bytes, int | None]:
         """Return about `size_bytes` of the encoded history, and where the rest starts."""
-    def publish_key_changes(self, lsn: int) -> None: ...
+    def publish_key_changes(self, lsn: Lsn) -> None: ...
     def deactivate(self) -> None:
         """End the read view. The locks and rows stay."""
     def end(self) -> bool:
@@ -601,7 +602,7 @@ class LagMeter:
     MAX_LAG_MS: int
 
     @property
-    def vdl(self) -> int: ...
+    def vdl(self) -> Lsn: ...
     @property
     def in_sync_us(self) -> int:
         """All commits made before this time are visible here."""
@@ -613,7 +614,7 @@ class LagMeter:
     def lag_ms(self, now_us: int) -> float | None:
         """Return the current lag, or None before the first measurement. It grows while the stream is broken."""
 
-    def lag_lsn(self, visible_lsn: int) -> int:
+    def lag_lsn(self, visible_lsn: Lsn) -> int:
         """Return the number of records that the writer has reported durable and that are not visible here."""
 
     def clear_samples(self) -> None: ...
@@ -623,7 +624,7 @@ class LagMeter:
 class RedoReceiver:
     """Reads one connection of the redo stream on its own thread, which installs records and answers heartbeats."""
 
-    def __new__(cls, core: Core, lag: LagMeter, socket: HasFileno, next_lsn: int, timeout_s: float) -> RedoReceiver: ...
+    def __new__(cls, core: Core, lag: LagMeter, socket: HasFileno, next_lsn: Lsn, timeout_s: float) -> RedoReceiver: ...
     def close(self) -> None:
         """End the connection, and wait for the thread."""
 
@@ -646,7 +647,7 @@ class RedoSender:
     """Frames a writer's redo and sends it to the readers on its own thread. See `redo/stream.py`."""
 
     def __new__(
-        cls, core: Core, epoch: int, vdl: int, ring_bytes: int, backlog_bytes: int, frame_bytes: int
+        cls, core: Core, epoch: int, vdl: Lsn, ring_bytes: int, backlog_bytes: int, frame_bytes: int
     ) -> RedoSender: ...
     def start(self) -> None: ...
     def stop(self) -> None: ...
@@ -659,13 +660,13 @@ class RedoSender:
     def wake(self) -> None:
         """Make the thread look at the core's deadline again."""
 
-    def publish(self, last_lsn: int, parts: Sequence[bytes]) -> None: ...
-    def skip_to(self, last_lsn: int) -> None:
+    def publish(self, last_lsn: Lsn, parts: Sequence[bytes]) -> None: ...
+    def skip_to(self, last_lsn: Lsn) -> None:
         """Make every reader get the redo up to `last_lsn` from the volume."""
 
     def attach(
-        self, socket: HasFileno, id: str, session_id: str, read_port: int, from_lsn: int, greeting: bytes
-    ) -> int | None:
+        self, socket: HasFileno, id: str, session_id: str, read_port: int, from_lsn: Lsn, greeting: bytes
+    ) -> Lsn | None:
         """Send WELCOME, the records and the frames in `greeting`, or return the VDL if the records are gone."""
 
     def send_status(self, frames: bytes, topology: bytes) -> None:
@@ -674,7 +675,7 @@ class RedoSender:
     def list_followers(self) -> list[dict[str, Any]]:
         """Return the fields of each `Follower`."""
 
-    def take_skipped(self) -> dict[str, int]:
+    def take_skipped(self) -> dict[str, Lsn]:
         """Return the visible LSN of each reader that `skip_to` has disconnected since the last call."""
 
     def get_pressure(self) -> float:
@@ -879,9 +880,9 @@ class Store:
     def finish_opening(self) -> None:
         """Delete all saved tables that were not opened."""
     def create_table(self, schema: _Schema) -> Table: ...
-    def get_position(self) -> tuple[int, int]:
+    def get_position(self) -> tuple[Lsn, int]:
         """Return the LSN and the time of the newest commit that the store may have rows of."""
-    def advance(self, lsn: int, commit_time_us: int) -> None:
+    def advance(self, lsn: Lsn, commit_time_us: int) -> None:
         """Move the position forward. This must precede the rows of that commit."""
     def save(self, volume: str, tables: Sequence[tuple[Table, bytes]], spares_disk: bool) -> bool:
         """Make the position and `tables` durable, each with a note. Return False if one of them has been redefined."""
@@ -894,7 +895,7 @@ class Store:
         """Let a running save use the disk's full speed. All other writes to the file wait for it."""
     def close(self) -> None:
         """Wait for the running write, and refuse later ones."""
-    def flush(self, horizon_lsn: int, moves_all: bool = False) -> int:
+    def flush(self, horizon_lsn: Lsn, moves_all: bool = False) -> int:
         """Move the row versions up to `horizon_lsn`, or all, to the file. Return the number of bytes freed."""
     def merge(self, quiet_s: float) -> bool:
         """Move about 4 MiB between partitions. Return False if no merge is due."""
@@ -908,28 +909,28 @@ class Table:
     has_unbuilt_indexes: bool
     has_oversized_rows: bool
 
-    def get(self, key: _Row, lsn: int) -> Rows | None: ...
+    def get(self, key: _Row, lsn: Lsn) -> Rows | None: ...
     def scan(
         self,
         index: int,
         ranges: Sequence[tuple[_Row, _Row]],
-        lsn: int,
+        lsn: Lsn,
         limit: int,
         offset: int,
         backwards: bool,
         sort_by_key: bool,
     ) -> Rows | None:
         """Read `ranges` of an index. Both bounds are inclusive, and may be prefixes of a key."""
-    def apply(self, deleted: Iterable[_Row], rows: Iterable[_Row], lsn: int, horizon_lsn: int) -> None:
+    def apply(self, deleted: Iterable[_Row], rows: Iterable[_Row], lsn: Lsn, horizon_lsn: Lsn) -> None:
         """Add the commit `lsn` without I/O. No open snapshot is older than `horizon_lsn`."""
-    def apply_batch(self, batch: _Batch, lsn: int, horizon_lsn: int) -> None: ...
+    def apply_batch(self, batch: _Batch, lsn: Lsn, horizon_lsn: Lsn) -> None: ...
     def redefine(
         self,
         schema: _Schema,
         columns: Sequence[int | None],
         indexes: Sequence[int | None],
         added: _Batch | None,
-        lsn: int,
+        lsn: Lsn,
     ) -> Table:
         """Return the same rows under a new definition, which replaces this one from the commit `lsn` on.
 
@@ -941,16 +942,16 @@ class Table:
     def collect(
         self, records: Records, deleted: Iterable[_Row], rows: Iterable[_Row], batches: Sequence[_Batch]
     ) -> None: ...
-    def ingest(self, records: Records, lsn: int, horizon_lsn: int) -> None:
+    def ingest(self, records: Records, lsn: Lsn, horizon_lsn: Lsn) -> None:
         """Move collected records of the commit `lsn` straight to the file."""
     def encode_for_load(self, batches: Sequence[_Batch]) -> Records: ...
     def begin_load(self, directory: Path) -> Filler:
         """Prepare the load, which sorts in a temporary file in `directory`."""
-    def begin_build(self, directory: Path, lsn: int) -> Filler:
+    def begin_build(self, directory: Path, lsn: Lsn) -> Filler:
         """Prepare to build the indexes that were added up to the commit `lsn`."""
     def prefetch(self, index: int, start: bytes) -> bytes | None:
         """Read some pages of an index into the cache. Return the next call's `start`, or None at the end."""
-    def finish_load(self, min_lsn: int) -> None: ...
+    def finish_load(self, min_lsn: Lsn) -> None: ...
     def drop(self) -> None: ...
 
 @final
@@ -1335,11 +1336,11 @@ class OpenCopy:
     Methods wait for a write in flight. All but `close` raise the copy's first failure, as OSError or StorageError.
     """
 
-    def __new__(cls, id: int, fence: bytes, start_lsn: int, segment: object) -> OpenCopy: ...
-    def find_next_segment_start(self, body_bytes: int) -> int | None:
+    def __new__(cls, id: int, fence: bytes, start_lsn: Lsn, segment: object) -> OpenCopy: ...
+    def find_next_segment_start(self, body_bytes: int) -> Lsn | None:
         """Return the next LSN if a batch of this size needs a new segment."""
-    def begin_segment(self, start_lsn: int, segment: object) -> None: ...
-    def append(self, first_lsn: int, last_lsn: int, fields: bytes, body: bytes) -> int:
+    def begin_segment(self, start_lsn: Lsn, segment: object) -> None: ...
+    def append(self, first_lsn: Lsn, last_lsn: Lsn, fields: bytes, body: bytes) -> int:
         """Write and sync a batch, check the fence and the paths, and return the segment's free bytes."""
     def sync(self) -> None: ...
     def check(self) -> None: ...
@@ -1390,9 +1391,9 @@ class LogLink:
 @final
 class LogBatch:
     @property
-    def first_lsn(self) -> int: ...
+    def first_lsn(self) -> Lsn: ...
     @property
-    def last_lsn(self) -> int: ...
+    def last_lsn(self) -> Lsn: ...
     def encode(self) -> tuple[bytes, bytes]:
         """Return the header without its checksum, and the body. Raises OSError if a spilled record can't be read."""
 
@@ -1406,7 +1407,7 @@ class CopyProgress:
     """Describes a copy of a `VolumeLog`. It is busy while a write or a request of the log is in flight."""
 
     @property
-    def scl(self) -> int: ...
+    def scl(self) -> Lsn: ...
     @property
     def free_bytes(self) -> int: ...
     @property
@@ -1429,7 +1430,7 @@ class LogNotices:
     @property
     def has_latencies(self) -> bool: ...
     @property
-    def vdl(self) -> int | None: ...
+    def vdl(self) -> Lsn | None: ...
 
 @final
 class VolumeLog:
@@ -1439,16 +1440,16 @@ class VolumeLog:
     """
 
     def __init__(
-        self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object, *, is_simulated: bool = False
+        self, epoch: int, recovered_lsn: Lsn, fence: bytes, options: object, key: object, *, is_simulated: bool = False
     ) -> None: ...
     @property
     def epoch(self) -> int: ...
     @property
-    def vdl(self) -> int: ...
+    def vdl(self) -> Lsn: ...
     @property
-    def complete_lsn(self) -> int: ...
+    def complete_lsn(self) -> Lsn: ...
     @property
-    def last_lsn(self) -> int: ...
+    def last_lsn(self) -> Lsn: ...
     @property
     def has_batch_in_flight(self) -> bool: ...
     @property
@@ -1457,8 +1458,8 @@ class VolumeLog:
     def batches(self) -> int: ...
     @property
     def appended_bytes(self) -> int: ...
-    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]: ...
-    def list_pending(self) -> list[tuple[int, bool, bytes]]:
+    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[Lsn]: ...
+    def list_pending(self) -> list[tuple[Lsn, bool, bytes]]:
         """Return the LSN, the end-of-commit flag and the payload of each queued record."""
     def set_writable(self, has_quorum: bool, has_full_disks: bool) -> None: ...
     def set_room(self, room_bytes: int) -> None:
@@ -1474,10 +1475,10 @@ class VolumeLog:
     def close(self) -> None: ...
     def regroup(self, sets: Sequence[Sequence[int]], needed: int) -> None: ...
     def keep_recent_batches(self) -> None: ...
-    def join(self, copy: int, scl: int) -> bool: ...
+    def join(self, copy: int, scl: Lsn) -> bool: ...
     def withdraw(self, copy: int) -> None: ...
     def get_progress(self, copy: int) -> CopyProgress: ...
-    def set_scl(self, copy: int, scl: int) -> None: ...
+    def set_scl(self, copy: int, scl: Lsn) -> None: ...
     def set_free_bytes(self, copy: int, free_bytes: int) -> None: ...
     def take_latency_s(self, copy: int, now_s: float) -> tuple[float | None, float | None]:
         """Return the mean latency since the last call, and the age of the oldest write in flight."""
@@ -1489,8 +1490,8 @@ class VolumeLog:
     def grant_link(self, copy: int, link: LogLink) -> int: ...
     def revoke(self, copy: int) -> None: ...
     def start_held_batch(self, copy: int) -> LogBatch | None: ...
-    def complete_held_batch(self, copy: int, last_lsn: int) -> None: ...
-    def reserve_boundary(self, copy: int, lsn: int) -> int: ...
+    def complete_held_batch(self, copy: int, last_lsn: Lsn) -> None: ...
+    def reserve_boundary(self, copy: int, lsn: Lsn) -> Lsn: ...
     def add_journal(self, file: LogFile, seed: int) -> int: ...
     def join_journal(self, copy: int, journal: int, link: LogFile) -> None: ...
     def retire_journal(self, journal: int) -> None: ...
@@ -1516,7 +1517,7 @@ def may_commit(payload: bytes, text: bytes, autocommit: bool, in_transaction: bo
 class SharedState:
     """Holds a routed session's state as of its last completed command. `flags` are those of the last report."""
 
-    lsn: int
+    lsn: Lsn
     flags: int
     counters: tuple[int, int, int]
 

@@ -15,6 +15,7 @@ from aurora_mysql.core._native import (
     WeightTable,
     list_lock_modes,
 )
+from aurora_mysql.util.lsn import Lsn
 
 #: SQL values. The class of each depends on its column's type, which no annotation can express.
 _Row = tuple[Any, ...]
@@ -256,7 +257,7 @@ class Effects(NamedTuple):
     row_count: int
     found_rows: int | None
     last_insert_id: int | None
-    commit_lsn: int
+    commit_lsn: Lsn
     #: The tag of the last statement, if it has warnings.
     warned: Any
     #: The number of COM_RESET_CONNECTION commands.
@@ -282,7 +283,7 @@ class Departure(NamedTuple):
     """The state of a session that has left the core."""
 
     #: The fields of `Effects`.
-    effects: tuple[int, int, int | None, int | None, int, object, int]
+    effects: tuple[int, int, int | None, int | None, Lsn, object, int]
     transaction: Transaction | None
     #: The ticket, the response and the record of a statement whose commit is in flight.
     commit: tuple[int, bytes, RecordFields] | None

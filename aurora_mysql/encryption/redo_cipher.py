@@ -21,6 +21,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from aurora_mysql.encryption.root_key import SALT_BYTES, TAG_BYTES, RootKey
 from aurora_mysql.errors import CorruptRecordError, KeyUnavailableError
+from aurora_mysql.util.lsn import Lsn
 
 #: The first byte of an encrypted record. An unencrypted one starts with its format number.
 MAGIC = 0xA1
@@ -53,7 +54,7 @@ class RedoCipher(Protocol):
         """Return the key for a new epoch, or None if records are stored unencrypted."""
         ...
 
-    def decrypt(self, lsn: int, epoch: int, cpl: bool, stored: bytes) -> bytes:
+    def decrypt(self, lsn: Lsn, epoch: int, cpl: bool, stored: bytes) -> bytes:
         """Return the plaintext of a stored record.
 
         Raises:
@@ -69,7 +70,7 @@ class PlainRedo:
     def create_writer_key(self, entropy: Callable[[int], bytes]) -> WriterKey | None:
         return None
 
-    def decrypt(self, lsn: int, epoch: int, cpl: bool, stored: bytes) -> bytes:
+    def decrypt(self, lsn: Lsn, epoch: int, cpl: bool, stored: bytes) -> bytes:
         if stored[:1] == _MAGIC_BYTE:
             raise KeyUnavailableError(f"record {lsn} is encrypted, and there is no key for it")
         return stored
@@ -87,7 +88,7 @@ class EncryptedRedo:
     def create_writer_key(self, entropy: Callable[[int], bytes]) -> WriterKey | None:
         return WriterKey(self._root.secret, self._cluster, entropy(SALT_BYTES), SEGMENT_BYTES)
 
-    def decrypt(self, lsn: int, epoch: int, cpl: bool, stored: bytes) -> bytes:
+    def decrypt(self, lsn: Lsn, epoch: int, cpl: bool, stored: bytes) -> bytes:
         if stored[:1] != _MAGIC_BYTE or len(stored) < OVERHEAD_BYTES:
             raise CorruptRecordError(f"record {lsn} of an encrypted cluster is not encrypted")
         segment = stored[1:HEAD_BYTES]

@@ -24,6 +24,7 @@ from aurora_mysql.redo.spilled_changes import load_change
 from aurora_mysql.storage.copies.spilled_records import measure_records
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.gil import yield_gil
+from aurora_mysql.util.lsn import Lsn
 
 #: This much redo is decoded at a time, or else one change of a large commit.
 _TAKE_BYTES = 2 << 20
@@ -38,7 +39,7 @@ class NetRows(NamedTuple):
 
 
 class _Logged(NamedTuple):
-    lsn: int
+    lsn: Lsn
     parts: Sequence[bytes]
     decoded_bytes: int
     is_large: bool
@@ -85,11 +86,11 @@ class ChangeLog:
             self.has_overflowed = True
             self._commits.clear()
 
-    def discard_up_to(self, lsn: int) -> None:
+    def discard_up_to(self, lsn: Lsn) -> None:
         while self._commits and self._commits[0].lsn <= lsn:
             self._size_bytes -= measure_records(self._commits.popleft().parts)
 
-    async def take(self, max_lsn: int) -> NetRows | None:
+    async def take(self, max_lsn: Lsn) -> NetRows | None:
         """Remove some of the oldest commits up to `max_lsn` and return their effect, or None if there are none.
 
         A large commit takes several calls, which return all of its old rows before any new one.
@@ -126,7 +127,9 @@ class ChangeLog:
     def _decode(self, commits: Iterable[_Logged]) -> Iterator[TableChange]:
         assembler = CommitAssembler(self._directory)
         for number, (last_lsn, parts, _, _) in enumerate(commits, 1):
-            for lsn, part in enumerate(parts, last_lsn - len(parts) + 1):
+            lsn = last_lsn - len(parts)
+            for part in parts:
+                lsn += 1
                 if (commit := assembler.feed(Record(lsn, 0, lsn == last_lsn, part))) is not None:
                     yield from (change for change in commit.changes if change.table_id == self._keys.table.id)
             if not number % _COMMITS_PER_YIELD:

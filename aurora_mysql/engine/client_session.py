@@ -13,6 +13,7 @@ from aurora_mysql.engine.locks.manager import LockingSession, next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.engine.waits import StatementUsage
 from aurora_mysql.redo.record import TableChange
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 
 @dataclass(slots=True)
@@ -41,7 +42,7 @@ class ClientSession(LockingSession, Protocol):
 
     autocommit: bool
     variables: Mapping[str, Any]
-    seen_lsn: int
+    seen_lsn: Lsn
     table_locks: dict[tuple[str, str], str]
     temporary: TemporaryTables
     ddl: DdlOptions
@@ -73,7 +74,7 @@ class NoSession:
     is_in_trigger: bool = False
     autocommit: bool = True
     variables: Mapping[str, Any] = field(default_factory=dict)
-    seen_lsn: int = 0
+    seen_lsn: Lsn = ZERO_LSN
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
     draft: Draft | None = None

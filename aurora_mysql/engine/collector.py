@@ -13,6 +13,7 @@ from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
+from aurora_mysql.util.lsn import Lsn
 
 #: Commits that nothing asks for are collected after this time.
 COLLECT_INTERVAL_S = 0.02
@@ -31,7 +32,7 @@ class Collector:
     def __init__(
         self,
         core: Core,
-        position: tuple[int, int],
+        position: tuple[Lsn, int],
         *,
         max_rows: int,
         add_batch: Callable[[CommitBatch], None],
@@ -61,7 +62,7 @@ class Collector:
         if self._failure is None:
             self.collect()
 
-    def collect(self) -> int:
+    def collect(self) -> Lsn:
         """Add all visible commits to Python's state, and return its LSN. Another thread only gets the visible LSN.
 
         Raises:
@@ -136,7 +137,7 @@ class Collector:
         for listener in self.listeners:
             listener(batch)
 
-    def _decode(self, lsn: int, epoch: int, content: bytes | tuple[Commit, Sequence[bytes]]) -> CommitBatch:
+    def _decode(self, lsn: Lsn, epoch: int, content: bytes | tuple[Commit, Sequence[bytes]]) -> CommitBatch:
         if isinstance(content, bytes):
             decoded = CommitAssembler().feed(Record(lsn, epoch, True, content))
             assert decoded is not None

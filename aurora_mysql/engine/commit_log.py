@@ -27,6 +27,7 @@ from aurora_mysql.redo.large_body import CompressedChanges
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.redo.spilled_changes import is_spilled
 from aurora_mysql.util.histogram import BOUNDS_S, DurationHistogram
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +45,7 @@ class WritableVolume(Protocol):
     def epoch(self) -> int: ...
 
     @property
-    def vdl(self) -> int: ...
+    def vdl(self) -> Lsn: ...
 
     @property
     def may_grow(self) -> bool: ...
@@ -68,7 +69,7 @@ Done = Callable[[Exception | None], None]
 class _Waiters:
     """Holds the callbacks for one ticket. Those in `finish` get the LSN, or 0 after a failure, and release locks."""
 
-    finish: list[Callable[[int], None]] = field(default_factory=list)
+    finish: list[Callable[[Lsn], None]] = field(default_factory=list)
     done: list[Done] = field(default_factory=list)
 
 
@@ -183,7 +184,7 @@ class CommitLog:
         *,
         ignores_size_limit: bool = False,
         compressed: CompressedChanges | None = None,
-    ) -> int:
+    ) -> Lsn:
         """Make `commit` durable and visible; returns its LSN. `finish` runs on the loop once it is decided
         (lock release), whether or not the caller still waits. `ignores_size_limit` is for a prepared transaction,
         whose rows the volume has already accepted. `compressed` may have the first of its changes.
@@ -267,7 +268,7 @@ class CommitLog:
             raise
         self.follow(ticket, partial(self._finish_own, commit, finish), done)
 
-    def _finish_own(self, commit: Commit, finish: Callable[[], None] | None, lsn: int) -> None:
+    def _finish_own(self, commit: Commit, finish: Callable[[], None] | None, lsn: Lsn) -> None:
         if lsn:
             commit.lsn = lsn
             commit.epoch = self.epoch
@@ -276,7 +277,7 @@ class CommitLog:
         if finish is not None:
             finish()
 
-    def follow(self, ticket: int, finish: Callable[[int], None], done: Done) -> None:
+    def follow(self, ticket: int, finish: Callable[[Lsn], None], done: Done) -> None:
         """Call `finish` with the LSN, or with 0 after a failure, once a commit is decided. `done` gets its result."""
         waiters = self._waiters[ticket]
         waiters.finish.append(finish)
@@ -294,7 +295,7 @@ class CommitLog:
             if now_s - self._progress_s >= self._timeout_s:
                 self.pipeline.time_out(self._timeout_s)
 
-    def _handle_notice(self, ticket: int, outcome: CommitOutcome, lsn: int, session_ids: list[int]) -> None:
+    def _handle_notice(self, ticket: int, outcome: CommitOutcome, lsn: Lsn, session_ids: list[int]) -> None:
         # The sessions are first, because one that leaves the core adds its callbacks to the ticket.
         if outcome != "visible":
             self._sessions.take_back(session_ids)
@@ -309,7 +310,7 @@ class CommitLog:
         else:
             self._collector.collect()
             for finish in waiters.finish:
-                _call_safely(finish, lsn if outcome == "visible" else 0)
+                _call_safely(finish, lsn if outcome == "visible" else ZERO_LSN)
         for done in waiters.done:
             _call_safely(done, _build_error(outcome))
 

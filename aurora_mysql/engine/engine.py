@@ -55,6 +55,7 @@ from aurora_mysql.redo.frames import PreparedIndexes
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.frozen_file import FrozenFile
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
 
 #: Maximum number of threads for DuckDB calls. A thread is started only when all others are busy.
@@ -219,7 +220,7 @@ class Engine:
         return engine
 
     @property
-    def visible_lsn(self) -> int:
+    def visible_lsn(self) -> Lsn:
         """The LSN of the newest visible commit. Reading it collects, so two reads may differ without an `await`."""
         return self.collector.collect()
 
@@ -229,7 +230,7 @@ class Engine:
         return self.collector.commit_time_us
 
     @property
-    def applied_lsn(self) -> int:
+    def applied_lsn(self) -> Lsn:
         return self.apply_queue.applied_lsn
 
     @property
@@ -299,7 +300,7 @@ class Engine:
         return self.native.core.list_transactions()
 
     @property
-    def oldest_view_lsn(self) -> int:
+    def oldest_view_lsn(self) -> Lsn:
         """The LSN of the oldest open read view, or of the next one if none is open."""
         return self.native.core.get_horizon_lsn()
 
@@ -344,7 +345,7 @@ class Engine:
 
     # --- redo in (reader, recovery) --------------------------------------------------------------------------
 
-    def try_ingest(self, commits: Sequence[Commit], vdl: int) -> bool:
+    def try_ingest(self, commits: Sequence[Commit], vdl: Lsn) -> bool:
         """Ingest `commits` without blocking. Return False, changing nothing, if that would wait for the applier."""
         has_room = self.backpressure.has_room(for_large=any(map(is_large, commits)))
         if not has_room or any([commit.schema is not None for commit in commits]):
@@ -355,7 +356,7 @@ class Engine:
                     self.collector.make_visible(self._ingest(commit, vdl))
         return True
 
-    def _ingest(self, commit: Commit, vdl: int) -> CommitBatch:
+    def _ingest(self, commit: Commit, vdl: Lsn) -> CommitBatch:
         if commit.lsn > vdl:
             raise StorageError(f"record {commit.lsn} is beyond the VDL {vdl}")
         self._add_batch(batch := CommitBatch.of(commit))
@@ -376,7 +377,7 @@ class Engine:
         if self._log.binlog is not None:
             self._log.binlog.add_durable(batch)
 
-    async def ingest(self, commits: Sequence[Commit], vdl: int) -> None:
+    async def ingest(self, commits: Sequence[Commit], vdl: Lsn) -> None:
         """Make durable commits visible, in LSN order (on a reader, or before becoming the writer).
 
         A read that starts after this returns sees them. Schema changes wait for the applier, since the catalog and
@@ -461,7 +462,7 @@ class Engine:
 
     # --- files -----------------------------------------------------------------------------------------------
 
-    async def checkpoint(self) -> int:
+    async def checkpoint(self) -> Lsn:
         """Apply everything up to `visible_lsn`, checkpoint the file, and return its LSN.
 
         Raises:
@@ -480,7 +481,7 @@ class Engine:
         except duckdb.Error as error:
             log.warning("failed to write the shutdown checkpoint (%s)", type(error).__name__)
 
-    async def freeze_file(self) -> tuple[FrozenFile, int, int]:
+    async def freeze_file(self) -> tuple[FrozenFile, Lsn, int]:
         """Checkpoint the file, and return that state with its LSN and last commit time in Unix microseconds.
 
         Reads, writes and later checkpoints continue. The caller must thaw the state. Raises like :meth:`checkpoint`.

@@ -8,6 +8,7 @@ from collections import deque
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.redo.record import Commit
+from aurora_mysql.util.lsn import Lsn
 
 
 class IngestedSchemaChanges:
@@ -16,18 +17,18 @@ class IngestedSchemaChanges:
     def __init__(self, apply_queue: ApplyQueue, row_store: RowStore) -> None:
         self._apply_queue, self._row_store = apply_queue, row_store
         #: Each change, with the LSN that was visible before it.
-        self._changes: deque[tuple[int, Commit]] = deque(maxlen=2)
+        self._changes: deque[tuple[Lsn, Commit]] = deque(maxlen=2)
 
-    def add(self, visible_lsn: int, commit: Commit) -> None:
+    def add(self, visible_lsn: Lsn, commit: Commit) -> None:
         self._changes.append((visible_lsn, commit))
 
-    async def wait_for_catalog(self, visible_lsn: int) -> None:
+    async def wait_for_catalog(self, visible_lsn: Lsn) -> None:
         """Wait until the catalog has the schema change that is being ingested, if there is one."""
         if self._changes and (lsn := self._changes[-1][1].lsn) > visible_lsn:
             await self._apply_queue.wait(lsn, ())
             await asyncio.sleep(0)  # the ingesting task has been woken, but may not have run
 
-    def tables_changed_between(self, lsn: int, base_lsn: int) -> frozenset[int]:
+    def tables_changed_between(self, lsn: Lsn, base_lsn: Lsn) -> frozenset[int]:
         """Return the ids of the tables that changed between `lsn` and DuckDB's position `base_lsn`.
 
         While a schema change is being ingested, DuckDB is ahead of the visible state by exactly that commit.

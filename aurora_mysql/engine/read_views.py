@@ -25,6 +25,7 @@ from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.overlay_limits import open_partial_snapshot
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
 from aurora_mysql.redo.batch import join_up_to
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import create_on_thread
 
 log = logging.getLogger(__name__)
@@ -36,7 +37,7 @@ _VIEW_POLL_S = 0.005
 
 @dataclass(slots=True)
 class _View:
-    lsn: int
+    lsn: Lsn
     catalog: Catalog
     snapshot: Snapshot | None = None
     #: A second snapshot that runs no user's query. A failed query ends DuckDB's transaction, and this one survives.
@@ -60,14 +61,14 @@ class ReadViews:
     executor: Executor
     abandoned_queries: AbandonedQueries
     get_catalog: Callable[[], Catalog]
-    find_changed_tables: Callable[[int, int], frozenset[int]]
-    collect: Callable[[], int]
+    find_changed_tables: Callable[[Lsn, Lsn], frozenset[int]]
+    collect: Callable[[], Lsn]
     _views: dict[int, _View] = field(default_factory=dict)
 
     def __contains__(self, transaction_id: int) -> bool:
         return transaction_id in self._views
 
-    async def open(self, transaction_id: int, lsn: int) -> Snapshot | None:
+    async def open(self, transaction_id: int, lsn: Lsn) -> Snapshot | None:
         """Return the snapshot for a transaction's next query, or None if its read view has ended."""
         if (view := self._watch(transaction_id, lsn)) is None:
             return None
@@ -100,7 +101,7 @@ class ReadViews:
                 return transaction_id
         return None
 
-    async def pin_before(self, lsn: int) -> None:
+    async def pin_before(self, lsn: Lsn) -> None:
         """Open the snapshots of the read views before `lsn`, which the applier is about to apply."""
         deadline_s = time.monotonic() + _VIEW_WAIT_S
         while (views := self._list_unpinned(lsn)) and not self.apply_queue.is_awaited and time.monotonic() < deadline_s:
@@ -142,17 +143,17 @@ class ReadViews:
             view.snapshot = None
             self.release([snapshot])
 
-    def _list_unpinned(self, lsn: int) -> list[tuple[int, int]]:
+    def _list_unpinned(self, lsn: Lsn) -> list[tuple[int, Lsn]]:
         views = self.core.list_views_before(lsn)
         return [one for one in views if (view := self._views.get(one[0])) is None or not view.is_pinned]
 
-    def _watch(self, transaction_id: int, lsn: int) -> _View | None:
+    def _watch(self, transaction_id: int, lsn: Lsn) -> _View | None:
         view = self._views.get(transaction_id)
         if view is None and self.core.watch_view(transaction_id, lsn):
             view = self._views[transaction_id] = _View(lsn, self.get_catalog())
         return view if view is not None and view.lsn == lsn else None
 
-    async def _pin(self, transaction_id: int, lsn: int) -> None:
+    async def _pin(self, transaction_id: int, lsn: Lsn) -> None:
         """Open the snapshots of a read view. A failure costs only that transaction its later reads (1412)."""
         if (view := self._watch(transaction_id, lsn)) is None:
             return

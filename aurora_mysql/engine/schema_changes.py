@@ -17,6 +17,7 @@ from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
+from aurora_mysql.util.lsn import Lsn
 
 
 class SchemaChanges:
@@ -92,7 +93,7 @@ class SchemaChanges:
         lock: Sequence[Table] = (),
         changes: Sequence[TableChange] = (),
         counters: Mapping[int, int] | None = None,
-    ) -> int:
+    ) -> Lsn:
         """Log and apply a schema change, update the catalog, and return the LSN once it is durable and visible.
 
         `statements` run in the DuckDB of every instance, so they must be deterministic and may read only ``vol``.
@@ -138,7 +139,7 @@ class SchemaChanges:
             ctx.seen_lsn = max(ctx.seen_lsn, lsn)
             return lsn
 
-    async def _log(self, commit: Commit, ctx: ClientSession) -> int:
+    async def _log(self, commit: Commit, ctx: ClientSession) -> Lsn:
         """Make a schema change durable and return its LSN.
 
         Unlike other commits, this waits out an unknown outcome (1180), because the catalog and locks depend on it.

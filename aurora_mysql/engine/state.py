@@ -32,6 +32,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import ThreadPool
 
 
@@ -68,9 +69,9 @@ class EngineState(Protocol):
     backpressure: Backpressure
 
     @property
-    def visible_lsn(self) -> int: ...
+    def visible_lsn(self) -> Lsn: ...
     @property
-    def applied_lsn(self) -> int: ...
+    def applied_lsn(self) -> Lsn: ...
     @property
     def is_writer(self) -> bool: ...
     @property

@@ -16,6 +16,7 @@ from aurora_mysql.monitoring.families import Family, Labels, counter, gauge, sta
 from aurora_mysql.sql.context.statistics.statement_stats import KINDS, StatementTimes, kind_of
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
 from aurora_mysql.storage.quorum.layout import CopyState, VolumeStatus
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.engine import Engine
@@ -250,9 +251,9 @@ class BackupStats:
     """
 
     begin_s: float
-    begin_lsn: int
+    begin_lsn: Lsn
     checkpoints: int = 0
-    newest_lsn: int = 0
+    newest_lsn: Lsn = ZERO_LSN
     newest_s: float = 0.0
     is_shortened: bool = False
 
@@ -264,7 +265,7 @@ def collect_archive(lag_s: float, problems: int) -> Sequence[Family]:
     ]
 
 
-def collect_backups(stats: BackupStats, *, vdl: int, window_s: float, now_s: float) -> Sequence[Family]:
+def collect_backups(stats: BackupStats, *, vdl: Lsn, window_s: float, now_s: float) -> Sequence[Family]:
     """Return the backup and backtrack metrics. `window_s` is the configured backtrack window."""
     actual_window_s = min(window_s, max(now_s - stats.begin_s, 0)) if stats.begin_s else 0
     families = [

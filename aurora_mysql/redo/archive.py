@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.storage.quorum.layout import Record
+from aurora_mysql.util.lsn import Lsn
 
 _HEAD = struct.Struct("<4sHHQ")
 _RECORD = struct.Struct("<IBQ")
@@ -19,7 +20,7 @@ FORMAT = 1
 _CPL = 1
 
 
-def archive(records: Iterable[Record], first_lsn: int, chunk_bytes: int) -> Iterator[bytes]:
+def archive(records: Iterable[Record], first_lsn: Lsn, chunk_bytes: int) -> Iterator[bytes]:
     """Encode consecutive `records`, starting at `first_lsn`, into chunks of `chunk_bytes`; the last may be shorter.
 
     Raises:

@@ -9,11 +9,12 @@ from aurora_mysql.core._native import InstalledRecords
 from aurora_mysql.redo.change_codec import build_change
 from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import count_inserted
+from aurora_mysql.util.lsn import Lsn
 
 #: The LSN of a table's last change, and the numbers of its upserts, of the new rows among those, and of its deletes.
-TableTotals = tuple[int, int, int, int]
+TableTotals = tuple[Lsn, int, int, int]
 #: A commit's LSN and epoch, its encoded parts, and the size of its body.
-LoggedRecord = tuple[int, int, Sequence[bytes], int]
+LoggedRecord = tuple[Lsn, int, Sequence[bytes], int]
 
 
 @dataclass(slots=True, eq=False)
@@ -24,8 +25,8 @@ class CommitBatch:
     """
 
     source: InstalledRecords | Commit
-    first_lsn: int
-    lsn: int
+    first_lsn: Lsn
+    lsn: Lsn
     commit_time_us: int
     count: int
     rows: int
@@ -77,7 +78,7 @@ class CommitBatch:
         return [(self.lsn, self.source.epoch, self._parts, self.size_bytes)] if is_selected else []
 
 
-def join_up_to(batches: Iterable[CommitBatch], lsn: int) -> Iterator[Commit]:
+def join_up_to(batches: Iterable[CommitBatch], lsn: Lsn) -> Iterator[Commit]:
     """Yield commits that have exactly the effect of those in `batches` up to `lsn`."""
     for batch in batches:
         if batch.lsn <= lsn:

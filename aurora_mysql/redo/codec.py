@@ -34,6 +34,7 @@ from aurora_mysql.redo.header import (
 from aurora_mysql.redo.large_body import BodyReader, CompressedChanges
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.redo.spilled_changes import get_flags, read_packed
+from aurora_mysql.util.lsn import ZERO_LSN
 
 #: Bodies below this are never compressed (bytes).
 COMPRESS_FROM_BYTES = 1024
@@ -181,7 +182,7 @@ class CommitAssembler:
         self._number = self._count = 0
         self._flags = 0
         self._epoch = 0
-        self._next_lsn = 0
+        self._next_lsn = ZERO_LSN
 
     @property
     def partial(self) -> bool:

@@ -10,6 +10,7 @@ from typing import Any, NotRequired, TypedDict
 import msgpack
 
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.lsn import Lsn
 
 HELLO, WELCOME, GONE, REDO, HEARTBEAT, ACK, PROGRESS, SYNC, SYNCED, TABLES_LOCKED, READ_VIEWS = range(1, 12)
 #: The id and the number of rows of each table in the writer's row store. Older readers ignore this frame.
@@ -40,7 +41,7 @@ class Hello(TypedDict):
     version: int
     id: str
     session_id: str
-    from_lsn: int
+    from_lsn: Lsn
     read_port: NotRequired[int]
 
 

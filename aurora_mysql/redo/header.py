@@ -9,6 +9,7 @@ import msgpack
 import zstandard
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
+from aurora_mysql.util.lsn import Lsn
 
 #: First byte of every record.
 FORMAT = 1
@@ -26,7 +27,7 @@ class StoredRecord(Protocol):
     """A record as the volume or the redo stream delivers it."""
 
     @property
-    def lsn(self) -> int: ...
+    def lsn(self) -> Lsn: ...
 
     @property
     def epoch(self) -> int: ...
@@ -38,7 +39,7 @@ class StoredRecord(Protocol):
     def payload(self) -> bytes: ...
 
 
-def find_first_lsn(record: StoredRecord) -> int:
+def find_first_lsn(record: StoredRecord) -> Lsn:
     """Return the LSN of the first record of the commit that `record` belongs to."""
     payload = record.payload
     is_part = len(payload) >= 2 + PART_HEADER.size and payload[1] & FLAG_PARTIAL

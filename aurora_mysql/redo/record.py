@@ -13,6 +13,7 @@ from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
 from aurora_mysql.core._native import register_zero_dates
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 register_zero_dates(ZeroDate, decode_day_number)
 
@@ -108,7 +109,7 @@ class Commit:
     the body, known once it was encoded or decoded.
     """
 
-    lsn: int = 0
+    lsn: Lsn = ZERO_LSN
     epoch: int = 0
     commit_time_us: int = 0
     changes: Sequence[TableChange] = ()

@@ -33,6 +33,7 @@ from aurora_mysql.redo.frames import (
     encode_frame_body,
     read_frame,
 )
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.timers import compute_aligned_delay_s
 
 log = logging.getLogger(__name__)
@@ -54,13 +55,13 @@ class Follower:
     """
 
     id: str
-    visible_lsn: int = 0
+    visible_lsn: Lsn = ZERO_LSN
     lag_ms: float | None = None
     cpu_percent: float = 0.0
     session_id: str = ""
     last_seen_us: int = 0
     read_port: int = 0
-    oldest_view_lsn: int = 0
+    oldest_view_lsn: Lsn = ZERO_LSN
 
 
 class RedoStreamServer:
@@ -79,7 +80,7 @@ class RedoStreamServer:
         token: str,
         *,
         epoch: int,
-        vdl: int,
+        vdl: Lsn,
         topology: Callable[[], Sequence[Sequence[object]]],
         ring_bytes: int = 64 << 20,
         backlog_bytes: int = 32 << 20,
@@ -92,14 +93,14 @@ class RedoStreamServer:
         self._status_timer: asyncio.TimerHandle | None = None
         self._handshakes: set[asyncio.Task[None]] = set()
         #: For each reader that was disconnected for a large commit, the next LSN that it needs, and until when.
-        self._catching_up: dict[str, tuple[int, float]] = {}
+        self._catching_up: dict[str, tuple[Lsn, float]] = {}
         self.sender = RedoSender(core, epoch, vdl, ring_bytes, backlog_bytes, frame_bytes)
         #: If True, followers are sent each other's progress.
         self.sends_progress = False
         #: Extends the core's deadline, or ends the process if another writer has taken over.
         self.confirm_role: Callable[[], None] = lambda: None
         #: Returns the LSN of the writer's oldest snapshot, by the writer's id.
-        self.get_own_view: Callable[[], Mapping[str, int]] = dict
+        self.get_own_view: Callable[[], Mapping[str, Lsn]] = dict
         #: Returns the body of STORED_TABLES.
         self.list_stored_tables: Callable[[], Sequence[tuple[int, int]]] = list
         self._stored_ids: list[int] = []
@@ -131,7 +132,7 @@ class RedoStreamServer:
         """A copy of the state of each connected reader, by its id."""
         return {fields["id"]: Follower(**fields) for fields in self.sender.list_followers()}
 
-    def list_needed_lsns(self, *, is_disk_full: bool) -> list[int]:
+    def list_needed_lsns(self, *, is_disk_full: bool) -> list[Lsn]:
         """Return the LSN from which each reader may have to read the volume.
 
         A disconnected reader may never return, so it doesn't count on a full disk.
@@ -147,7 +148,7 @@ class RedoStreamServer:
         for name, visible_lsn in self.sender.take_skipped().items():
             self._catching_up[name] = visible_lsn + 1, now_s + _CATCH_UP_S
 
-    def list_oldest_views(self) -> dict[str, int]:
+    def list_oldest_views(self) -> dict[str, Lsn]:
         """Return the LSN of each instance's oldest snapshot."""
         return {**{name: one.oldest_view_lsn for name, one in self.followers.items()}, **self.get_own_view()}
 
@@ -214,7 +215,7 @@ class RedoStreamServer:
             return
         if writer.is_closing() or self.sender.should_fail(name):
             return
-        from_lsn = int(hello["from_lsn"])
+        from_lsn = Lsn(hello["from_lsn"])
         read_port = int(hello.get("read_port", 0))
         connected = writer.get_extra_info("socket")
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -8,10 +8,11 @@ from aurora_mysql.replication.replica.service import ReplicaService
 from aurora_mysql.replication.source.service import BinlogService
 from aurora_mysql.replication.source.writer import ReadRedo
 from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.util.lsn import Lsn
 
 
 class Replication:
-    def __init__(self, executor: Executor, read_first_lsn: Callable[[], int]) -> None:
+    def __init__(self, executor: Executor, read_first_lsn: Callable[[], Lsn]) -> None:
         services, variables = executor.services, executor.services.variables
         binlog = self.binlog = BinlogService(services, read_first_lsn)
         self.replica = ReplicaService(executor)

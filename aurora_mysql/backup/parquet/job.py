@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 
 from aurora_mysql.storage.buckets.access import BucketAccess
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.util.lsn import Lsn
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +25,7 @@ class Source:
     cluster_id: str = ""
     medium: ChunkBackend = field(default_factory=ChunkBackend)
     snapshot: str = ""
-    vdl: int | None = None
+    vdl: Lsn | None = None
     until_us: int | None = None
 
 

@@ -45,6 +45,7 @@ from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.errors import ConfigError, KeyUnavailableError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.util import path_checks
+from aurora_mysql.util.lsn import Lsn
 
 LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
@@ -321,12 +322,12 @@ class BackupCommands:
         directory = DataDir(config.data_dir)
         state = directory.load()
         key = None if offline else unlock_cluster(directory, state, key=config.encryption_key)
-        vdl: int | None = None
+        vdl: Lsn | None = None
         if not offline and directory.find_process("supervisor") is not None:
             volume = self._call_supervisor(options, SupervisorRpc.status())["volume"]
             if volume is None:
                 raise ControlError("the cluster has no writer now; try again")
-            vdl = int(volume["vdl"])
+            vdl = Lsn(volume["vdl"])
         return directory, BackupHistory(directory.root, state.cluster_id, vdl, state.medium, key)
 
 
@@ -441,7 +442,7 @@ class _ListedSnapshot(TypedDict):
     """This is an entry of `snapshot list --json`."""
 
     name: str
-    lsn: int
+    lsn: Lsn
     time: str
     created: str
     cluster_id: str

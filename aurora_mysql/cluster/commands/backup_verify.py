@@ -33,6 +33,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.errors import AuroraError, ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.util.lsn import Lsn
 
 #: This module loads DuckDB, which the other commands don't need.
 _VERIFICATION_MODULE = "aurora_mysql.cluster.commands.restored_state"
@@ -45,7 +46,7 @@ _VERDICTS = {"damaged": "is damaged", "unchecked": "could not be checked", "inco
 
 class _Restored(TypedDict):
     snapshot: str | None
-    lsn: int
+    lsn: Lsn
     time: str
     tables: int
     rows: int

@@ -14,6 +14,7 @@ from aurora_mysql.catalog.model import INTERNAL_DATABASE
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.redaction import redact
 from replicas.proof import prove_file
 
@@ -22,7 +23,7 @@ from replicas.proof import prove_file
 class VerifiedState:
     """A state that was restored and read in full. The counts omit the server's own tables."""
 
-    lsn: int
+    lsn: Lsn
     time_us: int
     tables: int
     rows: int

@@ -26,6 +26,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.util.lsn import Lsn
 
 #: Limits the wait for the table lock, and then the wait for readers to apply the last commit.
 _TIMEOUT_S = 5
@@ -144,7 +145,7 @@ def _select_tables(session: _Session, names: Sequence[str]) -> list[Row]:
     return list(itertools.chain(*selected.values())) if names else tables
 
 
-def _open_views(directory: DataDir, sessions: Mapping[str, _Session], writer: str, lsn: int) -> None:
+def _open_views(directory: DataDir, sessions: Mapping[str, _Session], writer: str, lsn: Lsn) -> None:
     until_s = time.monotonic() + _TIMEOUT_S
     for instance, session in sessions.items():
         while instance != writer and _fetch_status(directory, instance)["visible_lsn"] < lsn:

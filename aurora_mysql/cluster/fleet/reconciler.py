@@ -18,6 +18,7 @@ from aurora_mysql.cluster.state import region_promotion
 from aurora_mysql.network.roster import Roster
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util import path_checks
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas.unusable import mark_unusable
 
 log = logging.getLogger(__name__)
@@ -75,7 +76,7 @@ class Reconciler:
             with contextlib.suppress(TimeoutError):  # the shutdown that follows kills it
                 await asyncio.wait_for(process.exited.wait(), _HANDOVER_TIMEOUT_S)
 
-    async def switch_volume(self, roster: Roster, source: str = "", lsn: int = 0) -> None:
+    async def switch_volume(self, roster: Roster, source: str = "", lsn: Lsn = ZERO_LSN) -> None:
         """Restart the instances on the new volume of `roster`.
 
         `source` names the local instance whose checkpoint at `lsn` seeds that volume; it is empty on the other

@@ -11,6 +11,7 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.config import connect_address
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.util.lsn import Lsn
 
 _STATUS_TIMEOUT_S = 30.0
 _NO_WRITER = "there is no writer now; try again"
@@ -42,9 +43,9 @@ def find_remote_writer(directory: DataDir) -> RemoteWriter:
     raise ControlError(_NO_WRITER)
 
 
-def fetch_durable_lsn(directory: DataDir) -> int:
+def fetch_durable_lsn(directory: DataDir) -> Lsn:
     """Return the writer's VDL, which covers every acknowledged commit. Raises ControlError if there is no writer."""
     volume = asyncio.run(try_call_process(directory, "supervisor", SupervisorRpc.volume(), _STATUS_TIMEOUT_S))
     if volume is None:
         raise ControlError(_NO_WRITER)
-    return int(volume["vdl"])
+    return Lsn(volume["vdl"])

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 
 from aurora_mysql.cluster.fleet.reports import Progress, Report, ReportDocument
+from aurora_mysql.util.lsn import ZERO_LSN
 from aurora_mysql.util.timers import wait_aligned
 
 log = logging.getLogger(__name__)
@@ -63,7 +64,7 @@ class ReportFeed:
     def _refresh(self) -> Report:
         report = self._build_report()
         self._progress = report.list_progress()
-        rest = report.with_progress(dict.fromkeys(self._progress, (0, 0, None)))
+        rest = report.with_progress(dict.fromkeys(self._progress, (ZERO_LSN, ZERO_LSN, None)))
         if rest != self._report:
             self._report = rest
             self._revision += 1

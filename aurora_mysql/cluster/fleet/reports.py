@@ -13,9 +13,10 @@ from aurora_mysql.cluster.state.format_activation import MachineFormats
 from aurora_mysql.network.roster import RosterDocument
 from aurora_mysql.storage.quorum.membership import LayoutDocument
 from aurora_mysql.util.formats import FormatState
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 #: An instance's visible LSN, applied LSN and lag in milliseconds, which arrive as a list.
-Progress = tuple[int, int, float | None]
+Progress = tuple[Lsn, Lsn, float | None]
 
 
 class _TermDocument(TypedDict):
@@ -25,7 +26,7 @@ class _TermDocument(TypedDict):
 
 class _CandidateDocument(TypedDict):
     id: str
-    lsn: int
+    lsn: Lsn
     tier: int
     lag_ms: NotRequired[float]
     is_warm: NotRequired[bool]
@@ -132,7 +133,9 @@ class Report:
     def list_progress(self) -> dict[str, Progress]:
         """Return the values that change with every commit, by instance id."""
         visible = {one.id: one.lsn for one in self.candidates}
-        return {one["id"]: (visible.get(one["id"], 0), one["applied_lsn"], one["lag_ms"]) for one in self.instances}
+        return {
+            one["id"]: (visible.get(one["id"], ZERO_LSN), one["applied_lsn"], one["lag_ms"]) for one in self.instances
+        }
 
     def with_progress(self, progress: Mapping[str, Progress]) -> Report:
         """Return this report with other values for those of :meth:`list_progress`."""

@@ -19,6 +19,7 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.checkpoints.retention import MIN_CHECKPOINTS
 from aurora_mysql.storage.volume.volume import Volume
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 from replicas.checkpointer import IN_PROGRESS_MARKER
 
 log = logging.getLogger(__name__)
@@ -52,13 +53,13 @@ class CheckpointReserve:
         self._instance, self._volume = instance, volume
         #: The redo that one copy has received, and by ascending LSN, what that total was.
         self._total_bytes = self._uncheckpointed_bytes = 0
-        self._samples: deque[tuple[int, int]] = deque(maxlen=_MAX_SAMPLES)
+        self._samples: deque[tuple[Lsn, int]] = deque(maxlen=_MAX_SAMPLES)
         #: The last known size of the database, and the total of the redo that it includes.
         self._size, self._measured_total_bytes = _Size(), 0
         #: The growth of the data for each byte of redo. Compression makes it less than 1.
         self._growth = 1.0
         #: By the LSNs of the newest checkpoints, newest first, how much of each the database still has at most.
-        self._published: dict[int, _Size] = {}
+        self._published: dict[Lsn, _Size] = {}
         self._marker_seen_s = -_PUBLISH_DELAY_S
         self._measuring: asyncio.Task[None] | None = None
 
@@ -127,7 +128,7 @@ class CheckpointReserve:
 
     def _count_unpublished(self) -> int:
         """Return the space that the measured data needs until two checkpoints have it."""
-        (_, newest), (older_lsn, older), *_ = *self._published.items(), (0, _Size()), (0, _Size())
+        (_, newest), (older_lsn, older), *_ = *self._published.items(), (ZERO_LSN, _Size()), (ZERO_LSN, _Size())
         needed_bytes = self._chunk_copies * self._size.count_growth(newest) + _FILES * self._size.count_growth(older)
         # ALTER TABLE writes much data and little redo, so its checkpoints would free nothing.
         redo_bytes = self._count_redo_after(older_lsn) if older_lsn else self._total_bytes
@@ -138,7 +139,7 @@ class CheckpointReserve:
         binlog = None if self._instance.replication is None else self._instance.replication.binlog
         if binlog is None or not binlog.pending_transactions:
             return 0
-        return self._count_redo_after((binlog.needed_lsn or 1) - 1)
+        return self._count_redo_after((binlog.needed_lsn or FIRST_LSN) - 1)
 
     async def _measure_in_background(self) -> None:
         try:
@@ -160,7 +161,7 @@ class CheckpointReserve:
         if not self._samples or self._samples[-1][0] != vdl:
             self._samples.append((vdl, self._total_bytes))
 
-    def _count_redo_after(self, lsn: int) -> int:
+    def _count_redo_after(self, lsn: Lsn) -> int:
         earlier = (total for sampled_lsn, total in reversed(self._samples) if sampled_lsn <= lsn)
         return self._total_bytes - next(earlier, self._samples[0][1])
 

@@ -21,6 +21,7 @@ from aurora_mysql.sql.context.cluster_view import RegionalStatus, ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
 from aurora_mysql.storage.quorum.layout import CopyStatus, VolumeStatus
+from aurora_mysql.util.lsn import ZERO_LSN
 from replicas import topology
 
 log = logging.getLogger(__name__)
@@ -56,7 +57,7 @@ class InstanceView:
         stream, receiver = self._role.stream, self._instance.receiver
         reported = stream.list_oldest_views() if stream else receiver.oldest_views if receiver else {}
         views = {**reported, self._id: self._instance.engine.oldest_view_lsn}
-        return [replace(row, oldest_view_lsn=views.get(row.server_id, 0)) for row in self._list_instances()]
+        return [replace(row, oldest_view_lsn=views.get(row.server_id, ZERO_LSN)) for row in self._list_instances()]
 
     def _list_instances(self) -> Sequence[ReplicaStatus]:
         instance = self._instance
@@ -84,7 +85,7 @@ class InstanceView:
         rows = [row for row in self._list_statuses() if row.server_id in regions]
         return [
             RegionalStatus(
-                self._replace_id(row), regions[row.server_id], lsns.get(row.server_id, 0) if row.lag_ms else vdl
+                self._replace_id(row), regions[row.server_id], lsns.get(row.server_id, ZERO_LSN) if row.lag_ms else vdl
             )
             for row in rows
         ]

@@ -47,6 +47,7 @@ from aurora_mysql.storage.io.faults import FaultInjector
 from aurora_mysql.storage.quorum.layout import Record, default_layout
 from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.storage.volume.reader import VolumeReader
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.redaction import redact
 from replicas.checked_file import DamagedBlock
 from replicas.checkpointer import Checkpointer
@@ -184,16 +185,16 @@ class InstanceContext:
         window_s = max(config.backup_retention_s, config.backtrack_window_s)
         self.checkpoints.retention = Retention(window_s)
 
-    def _log_floor(self) -> int:
+    def _log_floor(self) -> Lsn:
         """Return the LSN below which redo exceeds `redo_limit_bytes`, or 0 if the limit is not reached."""
         return log_floor_lsn(self.volume_reader.segment_sizes(), self.config.redo_limit_bytes)
 
-    async def find_binlog_floor(self) -> int | None:
+    async def find_binlog_floor(self) -> Lsn | None:
         """Return the oldest LSN to keep for the binary log, within `redo_limit_bytes`, or None if the log is off."""
         needed_lsn = None if self.replication is None else self.replication.binlog.needed_lsn
         return None if needed_lsn is None else max(needed_lsn, await asyncio.to_thread(self._log_floor))
 
-    def read_redo(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def read_redo(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         """Yield the durable records in the range from the volume or the archive, up to the first that is missing."""
         reader = self.volume_reader
         return read_with_archive(reader.read, reader.first_lsn, self.checkpoints.archive, from_lsn, to_lsn)

@@ -22,6 +22,7 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.checkpoints.retention import MIN_CHECKPOINTS
 from aurora_mysql.storage.checkpoints.shortening import FULL_DISK
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -41,7 +42,7 @@ class DiskSpaceReclaimer:
         self.wants_checkpoint = False
         self._shortened_us = 0
         #: The visible LSN when the disk was found full; None while it has free space.
-        self._full_lsn: int | None = None
+        self._full_lsn: Lsn | None = None
         self._task = asyncio.create_task(self._run(), name="full-disk")
 
     def stop(self) -> None:
@@ -71,7 +72,7 @@ class DiskSpaceReclaimer:
                         log.warning("failed to free space on the full disk: %s", error)
                     last_error = str(error)
 
-    async def _reclaim_step(self, changed_lsn: int) -> bool:
+    async def _reclaim_step(self, changed_lsn: Lsn) -> bool:
         """Take one step, and return whether the next one needs a new checkpoint."""
         store, engine = self._instance.checkpoints, self._instance.engine
         if store.location.is_bucket:

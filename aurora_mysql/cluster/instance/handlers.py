@@ -48,6 +48,7 @@ from aurora_mysql.cluster.process.rpc import ControlError, Handlers
 from aurora_mysql.cluster.process.status_document import VolumeDocument
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.util.lsn import Lsn
 
 #: How long `status` waits for disk usage figures.
 _DISK_STATUS_TIMEOUT_S = 0.2
@@ -242,7 +243,7 @@ class InstanceRequests:
         kept_lsn = await instance.checkpointer.take(needs_proof=needs_proof)
         return {"kept_lsn": kept_lsn, "data_bytes": await instance.data_bytes()}
 
-    async def _collect(self, below_lsn: int, data_bytes: int) -> bool:
+    async def _collect(self, below_lsn: Lsn, data_bytes: int) -> bool:
         # This runs without the role lock, so that slow disks can't block a failover.
         await self._role_changes.require_term().collect(below_lsn, data_bytes)
         return True

@@ -17,6 +17,7 @@ from aurora_mysql.engine.rowstore.save_schedule import SAVE_INTERVAL_S
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME
 from aurora_mysql.redo.header import StoredRecord
 from aurora_mysql.util import path_checks
+from aurora_mysql.util.lsn import Lsn
 from replicas.build_lock import BuildLock
 
 log = logging.getLogger(__name__)
@@ -51,7 +52,7 @@ def take_inherited(data_dir: Path, own_dir: Path, root: RootKey | None, lock: Bu
 def prepend_source(redo: RedoSource, inherited: InheritedStore) -> RedoSource:
     """Return the history of the clone's volume, which begins with that of its source."""
 
-    def read(first_lsn: int, last_lsn: int) -> Iterator[StoredRecord]:
+    def read(first_lsn: Lsn, last_lsn: Lsn) -> Iterator[StoredRecord]:
         if first_lsn <= inherited.last_lsn:
             yield from inherited.read_redo(first_lsn, last_lsn)
         if last_lsn > inherited.last_lsn:

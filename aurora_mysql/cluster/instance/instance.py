@@ -57,6 +57,7 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from aurora_mysql.storage.volume.reader import VolumeReader
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine
 from replicas.build_lock import BuildLock
@@ -186,7 +187,7 @@ class Instance:
         config, postgresql = context.config, self._postgresql_factory
         reader = context.volume_reader
         first_lsn, known_vdl = await asyncio.to_thread(_read_log_range, reader)
-        vdl = known_vdl or 0
+        vdl = known_vdl or ZERO_LSN
         own_dir = context.directory.instance(context.spec.id)
         build_lock = BuildLock(context.directory.run / "row-store-build.lock")
         redo = RedoSource(context.state.cluster_id, reader.read, has_peers=True)
@@ -300,10 +301,10 @@ class Instance:
         log.info("stopped")
 
 
-def _read_log_range(reader: VolumeReader) -> tuple[int, int | None]:
+def _read_log_range(reader: VolumeReader) -> tuple[Lsn, Lsn | None]:
     """Return the log's first LSN and a durable LSN; without a read quorum, 1 and None."""
     try:
         return reader.first_lsn(), reader.last_known_vdl()
     except StorageError as error:
         log.warning("the volume can't be read yet: %s", error)
-        return 1, None
+        return FIRST_LSN, None

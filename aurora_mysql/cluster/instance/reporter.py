@@ -12,6 +12,7 @@ from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.process.instance_report import CacheReport, InstanceReport, WriterReport
 from aurora_mysql.cluster.process.status_document import CheckpointHold
 from aurora_mysql.engine.held_checkpoints import find_held_checkpoints
+from aurora_mysql.util.lsn import ZERO_LSN
 
 
 class InstanceReporter:
@@ -29,9 +30,9 @@ class InstanceReporter:
             "pid": os.getpid(),
             "state": instance.status,
             "role": "writer" if instance.is_writer else "reader",
-            "visible_lsn": engine.visible_lsn if engine is not None else 0,
+            "visible_lsn": engine.visible_lsn if engine is not None else ZERO_LSN,
             # Programs poll this until it reaches the VDL, so it must not wait for the deferred commits.
-            "applied_lsn": max(engine.applied_lsn, engine.apply_queue.deferral.lsn) if engine is not None else 0,
+            "applied_lsn": max(engine.applied_lsn, engine.apply_queue.deferral.lsn) if engine is not None else ZERO_LSN,
             "lag_ms": self._lag_ms(),
             "epoch": volume.epoch if volume is not None else 0,
             "stream_port": 0 if self._role.term is None else self._role.term.stream_port,

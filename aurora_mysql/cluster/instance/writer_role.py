@@ -44,6 +44,7 @@ from aurora_mysql.storage.quorum.membership import layout_to_json
 from aurora_mysql.storage.quorum.volume_size import VolumeLimits
 from aurora_mysql.storage.volume.lease import WriterLease
 from aurora_mysql.storage.volume.volume import Volume
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from replicas import topology
 from replicas.prepared_indexes import list_prepared_indexes
 from replicas.promotion import promote
@@ -80,7 +81,8 @@ class WriterTerm:
         self._placement_task: asyncio.Task[None] | None = None
         self._instance = instance
         self.volume = volume
-        self.stream_port = self.changed_lsn = 0
+        self.stream_port = 0
+        self.changed_lsn = ZERO_LSN
         self.reserve = CheckpointReserve(instance, volume)
         self._disk_watch: asyncio.Task[None] | None = None
         self.stream = RedoStreamServer(
@@ -313,7 +315,7 @@ class WriterTerm:
 
     # -- control requests -----------------------------------------------------------------------------------------
 
-    async def collect(self, below_lsn: int, data_bytes: int) -> None:
+    async def collect(self, below_lsn: Lsn, data_bytes: int) -> None:
         """Delete the redo that no restore point needs below `below_lsn`, and record the data size.
 
         The volume also gives up archived redo beyond its limit. It always keeps what the readers need.

@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from aurora_mysql.util.lsn import Lsn
+
 #: ``hung``: idle and sending no heartbeats. ``stalled``: only the event loop is blocked. ``endless``: the event loop
 #: has been busy for too long.
 Verdict = Literal["ok", "hung", "stalled", "endless"]
@@ -20,7 +22,7 @@ class Candidate:
     """An instance that could be promoted. `lsn`: the highest LSN it has applied (visible to its readers)."""
 
     id: str
-    lsn: int
+    lsn: Lsn
     tier: int
     lag_ms: float = 0.0
     is_warm: bool = True

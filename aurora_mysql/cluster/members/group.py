@@ -20,6 +20,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.util.lsn import ZERO_LSN
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +31,13 @@ _START_TIMEOUT_S = 60.0
 #: At a cold start, the election waits this long for all instances, so that the best one wins.
 COLD_START_WAIT_S = 3.0
 #: These values of a heartbeat change all the time, and require no action.
-_NO_PROGRESS: Heartbeat = {"visible_lsn": 0, "applied_lsn": 0, "lag_ms": None, "loop_age_s": 0.0, "loop_is_at": ""}
+_NO_PROGRESS: Heartbeat = {
+    "visible_lsn": ZERO_LSN,
+    "applied_lsn": ZERO_LSN,
+    "lag_ms": None,
+    "loop_age_s": 0.0,
+    "loop_is_at": "",
+}
 
 
 class InstanceGroup:

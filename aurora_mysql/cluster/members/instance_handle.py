@@ -21,6 +21,7 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.session.routing.routes import Target
 from aurora_mysql.util.addresses import format_endpoint
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -138,7 +139,8 @@ class InstanceHandle:
             self._link_port = self.heartbeat.get("passed_port", self._link_port)
 
     def candidate(self) -> Candidate:
-        lsn, lag_ms = int(self.heartbeat.get("visible_lsn", 0)), self.heartbeat.get("lag_ms") or 0.0
+        lsn = Lsn(self.heartbeat.get("visible_lsn", ZERO_LSN))
+        lag_ms = self.heartbeat.get("lag_ms") or 0.0
         return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm and not self.is_planning, self.has_tables)
 
     def record_heartbeat(self, heartbeat: Heartbeat) -> None:
@@ -248,7 +250,7 @@ class InstanceHandle:
             "role": "writer" if self.is_writer else "reader",
             "pid": self.process.pid if self.process is not None else None,
             "state": "stopping" if self.stopping and self.process is not None else state,
-            "applied_lsn": self.heartbeat.get("applied_lsn", 0),
+            "applied_lsn": self.heartbeat.get("applied_lsn", ZERO_LSN),
             "lag_ms": 0.0 if self.is_writer else self.heartbeat.get("lag_ms"),
             # An instance that is starting has nothing to load until it has heard from the writer.
             "warm_percent": self.heartbeat.get("warm_percent") if self.is_serving or not self.is_warm else 0.0,

@@ -15,6 +15,7 @@ from aurora_mysql.cluster.process.status_document import (
     Role,
     UnfitTable,
 )
+from aurora_mysql.util.lsn import Lsn
 
 if TYPE_CHECKING:  # the supervisor must not load these modules
     from aurora_mysql.replication.replica.service import ReplicationErrorDocument
@@ -65,8 +66,8 @@ class InstanceReport(CacheReport, WriterReport, total=False):
     pid: int
     state: str
     role: Role
-    visible_lsn: int
-    applied_lsn: int
+    visible_lsn: Lsn
+    applied_lsn: Lsn
     lag_ms: float | None
     epoch: int
     stream_port: int

@@ -10,6 +10,7 @@ from aurora_mysql.cluster.process.measurement import InstanceCounters
 from aurora_mysql.cluster.process.methods import method, strict_method
 from aurora_mysql.cluster.process.status_document import VolumeDocument
 from aurora_mysql.cluster.state.auto_pause import Activity
+from aurora_mysql.util.lsn import Lsn
 
 if TYPE_CHECKING:  # the supervisor and the command line must not load this module
     from aurora_mysql.backup.backtrack import BacktrackProgress
@@ -68,20 +69,20 @@ class InstanceAssignment(SharedAssignment):
 
 class DemotionResult(TypedDict):
     epoch: int
-    lsn: int
+    lsn: Lsn
 
 
 class CheckpointResult(TypedDict):
     """Redo is needed above `kept_lsn`. `data_bytes` is the size of the database."""
 
-    kept_lsn: int
+    kept_lsn: Lsn
     data_bytes: int
 
 
 class SeedResult(TypedDict):
     """The last commit's LSN and time, when the instance was last caught up, and a lower bound on missed records."""
 
-    lsn: int
+    lsn: Lsn
     time_us: int
     level_us: int
     missed: int
@@ -119,7 +120,7 @@ class LogPosition(TypedDict):
         counters: the AUTO_INCREMENT counters and PostgreSQL's sequences, by a digest of their names.
     """
 
-    lsn: int
+    lsn: Lsn
     gtids: str
     unlogged: dict[str, str]
     counters: dict[str, int]
@@ -219,7 +220,7 @@ class InstanceRpc(Protocol):
         """Publish a checkpoint of the database file."""
 
     @method
-    def collect(self, *, below_lsn: int, data_bytes: int) -> bool:
+    def collect(self, *, below_lsn: Lsn, data_bytes: int) -> bool:
         """Delete the redo that is no longer needed below `below_lsn`, and record the size of the database."""
 
     @method

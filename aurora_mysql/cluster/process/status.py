@@ -14,6 +14,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.process_versions import list_running
 from aurora_mysql.util.addresses import format_endpoint
+from aurora_mysql.util.lsn import ZERO_LSN
 
 _TIMEOUT_S = 5.0
 
@@ -71,7 +72,7 @@ async def fetch_unsupervised_status(directory: DataDir, config: ClusterConfig, s
 def _instance_status(name: str, is_running: bool, report: InstanceReport | None) -> InstanceStatus:
     if report is None:
         state = "silent" if is_running else "stopped"
-        return {"id": name, "role": "reader", "pid": None, "state": state, "applied_lsn": 0, "lag_ms": None}
+        return {"id": name, "role": "reader", "pid": None, "state": state, "applied_lsn": ZERO_LSN, "lag_ms": None}
     return {
         "id": name,
         "role": report["role"],

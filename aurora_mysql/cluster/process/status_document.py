@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.auto_pause import PauseStatus
+from aurora_mysql.util.lsn import Lsn
 
 if TYPE_CHECKING:  # the command line must not load these modules
     from aurora_mysql.backup.archiver import ArchiveDocument
@@ -66,7 +67,7 @@ class InstanceSummary(TypedDict):
     role: Role
     pid: int | None
     state: str
-    applied_lsn: int
+    applied_lsn: Lsn
     lag_ms: float | None
 
 
@@ -123,7 +124,7 @@ class CopyDocument(TypedDict):
     id: int
     az: str
     path: str
-    scl: int
+    scl: Lsn
     state: str
     bytes: int
     filled_percent: float
@@ -171,7 +172,7 @@ class DiskStatus(TypedDict, total=False):
 
 
 class VolumeDocument(TypedDict):
-    vdl: int
+    vdl: Lsn
     epoch: int
     size_bytes: int
     usage: VolumeUsage

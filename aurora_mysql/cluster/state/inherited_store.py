@@ -34,6 +34,7 @@ from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkStore
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.lsn import Lsn
 from replicas.local_store_copy import copy_running, copy_stopped
 from replicas.unusable import UNUSABLE
 
@@ -47,7 +48,7 @@ _CACHE_BYTES = 4 << 20
 
 class _Manifest(TypedDict):
     volume_id: str
-    last_lsn: int
+    last_lsn: Lsn
     redo: list[str]
 
 
@@ -115,7 +116,7 @@ class StoreSource:
         write_durably(target / _MANIFEST_NAME, json.dumps(manifest).encode())
         return True
 
-    def _read_redo(self, first_lsn: int, last_lsn: int) -> Iterator[Record]:
+    def _read_redo(self, first_lsn: Lsn, last_lsn: Lsn) -> Iterator[Record]:
         next_lsn = first_lsn
         for record in self.history.read_redo(self.history.reader.read, first_lsn, last_lsn):
             yield record
@@ -133,7 +134,7 @@ class InheritedStore:
         self.volume_id = self._manifest["volume_id"]
         self.last_lsn = self._manifest["last_lsn"]
 
-    def read_redo(self, first_lsn: int, last_lsn: int) -> Iterator[Record]:
+    def read_redo(self, first_lsn: Lsn, last_lsn: Lsn) -> Iterator[Record]:
         """Yield the source's records in the range that the directory has. Raises StorageError."""
         if names := self._manifest["redo"]:
             records = itertools.takewhile(lambda one: one.lsn <= last_lsn, unarchive(map(self._chunks.get, names)))

@@ -12,6 +12,7 @@ from aurora_mysql.storage.copies.local_copy import create_volume
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import sync_directory
+from aurora_mysql.util.lsn import Lsn
 
 
 def staging_dir(directory: DataDir) -> Path:
@@ -30,7 +31,7 @@ def begin(directory: DataDir) -> None:
             shutil.copytree(old, new)
 
 
-def add_copies(directory: DataDir, cluster_id: str, lsn: int) -> None:
+def add_copies(directory: DataDir, cluster_id: str, lsn: Lsn) -> None:
     """Create redo copies that continue after the staged checkpoint at `lsn`."""
     create_volume(staging_dir(directory), default_layout(staging_dir(directory)), cluster_id, first_lsn=lsn + 1)
 

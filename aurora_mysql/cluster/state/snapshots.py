@@ -46,6 +46,7 @@ from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.lsn import Lsn
 
 #: Called after each chunk. It raises to end the work.
 OnProgress = Callable[[int], None]
@@ -79,7 +80,7 @@ class SourceCluster:
     """A cluster to read from. `vdl` is None if it has no supervisor. `moved_key` is tried besides its own key."""
 
     directory: DataDir
-    vdl: int | None
+    vdl: Lsn | None
     moved_key: str
 
     def open_history(self) -> BackupHistory:

@@ -16,9 +16,10 @@ from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.util.lsn import Lsn
 
 
-def _list_losses(directory: DataDir, vdl: int, *, is_full: bool) -> list[str]:
+def _list_losses(directory: DataDir, vdl: Lsn, *, is_full: bool) -> list[str]:
     """Return what the bucket has lost. Only a full check lists the chunks and all redo."""
     state = directory.load()
     store = CheckpointStore(directory.root / "volume", state.cluster_id, backend=state.medium)

@@ -14,6 +14,7 @@ from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.instance_report import Heartbeat
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -34,7 +35,7 @@ class CheckpointSchedule:
         self._timeout_s = _MIN_TIMEOUT_S
         self._task: asyncio.Task[None] | None = None
         #: The writer's LSN before the last checkpoint that has succeeded.
-        self._checkpointed_lsn: int | None = None
+        self._checkpointed_lsn: Lsn | None = None
 
     def start_if_due(self, now_s: float, fleet: FleetState | None) -> None:
         """Start a checkpoint if one is due and none is running."""
@@ -87,7 +88,7 @@ class CheckpointSchedule:
         if await self._try_collect(result["kept_lsn"] + 1, result["data_bytes"]):
             self._checkpointed_lsn = lsn
 
-    async def _try_collect(self, below_lsn: int, data_bytes: int) -> bool:
+    async def _try_collect(self, below_lsn: Lsn, data_bytes: int) -> bool:
         writer = self._group.writer()  # there may have been a failover during the checkpoint
         if writer is None or writer.control is None:
             return False

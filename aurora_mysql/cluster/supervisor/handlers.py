@@ -30,6 +30,7 @@ from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.load_history.summary import Histories, Selection, SummaryMessage
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -211,7 +212,7 @@ class Requests:
         return done.pop().result() if done else None
 
     def _backup_status(self, volume: VolumeDocument | None) -> BackupDocument | None:
-        vdl = None if volume is None else int(volume["vdl"])
+        vdl = None if volume is None else Lsn(volume["vdl"])
         past = BackupHistory(
             self._supervisor.directory.root,
             self._group.state.cluster_id,

@@ -13,6 +13,7 @@ import time
 from typing import TypedDict
 
 from aurora_mysql.cluster.process.paused_state import PausedState
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.subprocesses import module_command
 
 log = logging.getLogger(__name__)
@@ -71,7 +72,7 @@ class PausedBucketMonitor:
             if not archive["problems"]:
                 archive["complete_until"] = result["time"]
 
-    async def _check(self, vdl: int, is_full: bool) -> CheckResult:
+    async def _check(self, vdl: Lsn, is_full: bool) -> CheckResult:
         command = module_command(_MODULE, self._state.data_dir, str(vdl), *(["--full"] if is_full else []))
         try:
             process = self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)

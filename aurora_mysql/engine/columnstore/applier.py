@@ -46,6 +46,7 @@ from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.util.formats import FixedFormats, Formats
 from aurora_mysql.util.gil import yield_gil
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -138,7 +139,7 @@ class Applier:
         #: Version of the full catalog stored in the file, or -1 if unknown.
         self._stored_catalog_version = -1
         #: LSN of the last :meth:`prepare_checkpoint`.
-        self._prepared_lsn = -1
+        self._prepared_lsn = Lsn(-1)
         #: DuckDB's unevictable memory at the last measurement, and right after the last checkpoint.
         self.unevictable_bytes = self._baseline_bytes = 0
         self._rows_at_memory_check = 0
@@ -146,7 +147,7 @@ class Applier:
         #: The schema change that was executed in the open transaction and is not committed yet.
         self._staged_change: SchemaChange | None = None
         # A stored delta may be what has failed. Its table must be marked before any statement can read it.
-        while self.deltas and self.crashed.may_fail_again(0):
+        while self.deltas and self.crashed.may_fail_again(ZERO_LSN):
             self._write_deltas(None, is_for_checkpoint=False, suspected=range(self.applied_lsn + 1))
 
     def merge_for_schema_change(self, change: SchemaChange) -> None:
@@ -307,7 +308,7 @@ class Applier:
         self._delta_tables.prepared = self._committed_delta_tables
         self._layouts.clear()  # their queues of deletes belonged to the transaction
 
-    def _describe_failure(self, error: Exception, last_lsn: int, first_lsn: int = sys.maxsize) -> UnappliableError:
+    def _describe_failure(self, error: Exception, last_lsn: Lsn, first_lsn: Lsn = Lsn(sys.maxsize)) -> UnappliableError:
         first_lsn = min([first_lsn, last_lsn, *(delta.first_lsn for delta in self.deltas.values())])
         message = f"redo {first_lsn}..{last_lsn} could not be applied: {error}"
         return UnappliableError(message, range(first_lsn, last_lsn + 1))
@@ -317,8 +318,8 @@ class Applier:
         store, commits, catalog = self._column_store, batch.commits, self.catalog
         con, memory = store.root, store.memory
         # The first commit may be several joined ones, with the LSN of the last.
-        lsns = range(self.applied_lsn + 1, commits[-1].lsn + 1)
-        writer = BatchWriter(store, self._tables, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed)
+        first_lsn = self.applied_lsn + 1
+        writer = BatchWriter(store, self._tables, lambda id_: self._layout(catalog, id_), first_lsn, batch.streamed)
         self._changed_tables.clear()
         drops = find_drops(commits)
         try:
@@ -345,7 +346,7 @@ class Applier:
             # A delta has the columns of one definition, so a table that has drafts keeps none.
             merged = {*batch.merged, *(draft.storage_name for draft in catalog.drafts.values())}
             # Only the batch that has a rejected row can mark its table as crashed.
-            writer.finish(None if self.crashed.may_fail_again(lsns.start) else merged)
+            writer.finish(None if self.crashed.may_fail_again(first_lsn) else merged)
             for changed in self._changed_tables:
                 if changed in catalog.tables_by_id and changed not in catalog.drafts:
                     self._delta_tables.prepare(catalog.tables_by_id[changed])
@@ -357,9 +358,10 @@ class Applier:
         except Exception as error:
             self._roll_back()
             # A COMMIT that only had no room for its result has taken effect, and must not be repeated.
-            is_repeatable = memory.try_raise_for(error) and memory.run_repeatable(store.applied_lsn) < lsns.start
+            is_repeatable = memory.try_raise_for(error) and memory.run_repeatable(store.applied_lsn) < first_lsn
+            lsns = range(first_lsn, commits[-1].lsn + 1)
             if not (is_repeatable or self.crashed.try_mark(catalog, writer.table_id, error, lsns)):
-                raise self._describe_failure(error, commits[-1].lsn, lsns.start) from error
+                raise self._describe_failure(error, commits[-1].lsn, first_lsn) from error
             memory.run_repeatable(partial(self.indexes.reload, self.catalog))
             return False
         self._staged_change = None
@@ -463,7 +465,7 @@ class Applier:
             except (duckdb.Error, UnappliableError) as error:
                 log.info("the DuckDB file stays at its last checkpoint (%s)", type(error).__name__)
 
-    def checkpoint(self) -> int:
+    def checkpoint(self) -> Lsn:
         """Write all applied commits to the file, update `checkpointed_time_us`, and return the file's LSN.
 
         Raises:

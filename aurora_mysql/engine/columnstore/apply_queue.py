@@ -27,6 +27,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import CheckpointBlockedError, StorageError
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import SchemaChange
+from aurora_mysql.util.lsn import Lsn
 from aurora_mysql.util.threads import ThreadPool
 
 #: A staged schema change blocks all other commits. It is rolled back if it is not durable within this time.
@@ -72,7 +73,7 @@ class ApplyQueue:
         *,
         counters: Callable[[], bytes | None],
         layout_of: Callable[[Table], ArrowLayout],
-        before_apply: Callable[[int], Awaitable[None]],
+        before_apply: Callable[[Lsn], Awaitable[None]],
         on_applied: Callable[[list[CommitBatch]], None],
         on_failure: Callable[[Exception], None],
     ) -> None:
@@ -99,7 +100,7 @@ class ApplyQueue:
         self._thread = ThreadPool(1, "applier")
         self._work = asyncio.Event()
         self._urgent = asyncio.Event()
-        self._waiters: list[tuple[int, int, asyncio.Future[None]]] = []
+        self._waiters: list[tuple[Lsn, int, asyncio.Future[None]]] = []
         self._ticket = itertools.count()
         self._task: asyncio.Task[None] | None = None
         self._failure: Exception | None = None
@@ -170,7 +171,7 @@ class ApplyQueue:
         while not self.backlog.has_room(for_large=for_large):
             await self.wait(self.pending[0].lsn, ())
 
-    async def wait(self, lsn: int, tables: Sequence[Table] | None = None) -> None:
+    async def wait(self, lsn: Lsn, tables: Sequence[Table] | None = None) -> None:
         """Wait until everything up to `lsn` is applied, and none of it is in the deltas of `tables`, by default all.
 
         Merging a delta scans its table, so name only the tables that will be read without a snapshot.
@@ -184,7 +185,7 @@ class ApplyQueue:
         if self._list_unmerged(lsn, tables):
             await self.run(lambda: self._applier.merge(self._list_unmerged(lsn, tables)))
 
-    def _list_unmerged(self, lsn: int, tables: Sequence[Table] | None) -> list[str]:
+    def _list_unmerged(self, lsn: Lsn, tables: Sequence[Table] | None) -> list[str]:
         deltas = self._applier.deltas
         names = deltas if tables is None or not deltas else [table.storage_name for table in tables]
         return [name for name in names if name in deltas and deltas[name].first_lsn <= lsn]
@@ -235,7 +236,7 @@ class ApplyQueue:
         if self._applier.deltas:
             await self._run_step(work)
 
-    async def flush(self, lsn: int) -> None:
+    async def flush(self, lsn: Lsn) -> None:
         """Apply everything up to `lsn` now, without expecting reads. Raises like :meth:`wait`."""
         if lsn <= self.applied_lsn:
             return
@@ -258,7 +259,7 @@ class ApplyQueue:
         self._urgent.set()
         return freed
 
-    async def run_schema_change(self, change: SchemaChange, commit: Callable[[], Awaitable[int]]) -> int:
+    async def run_schema_change(self, change: SchemaChange, commit: Callable[[], Awaitable[Lsn]]) -> Lsn:
         """Stage a schema change in DuckDB, log it by calling `commit`, apply it, and return its LSN.
 
         Every instance applies the log, now and at each recovery, so a logged statement that DuckDB rejects would stop
@@ -304,7 +305,7 @@ class ApplyQueue:
         await self.wait(lsn, ())
         return lsn
 
-    def _has_large_commit_before(self, lsn: int) -> bool:
+    def _has_large_commit_before(self, lsn: Lsn) -> bool:
         return self.backlog.has_large_commit and any(measure_batch(it).is_large for it in self.pending if it.lsn < lsn)
 
     @asynccontextmanager
@@ -316,7 +317,7 @@ class ApplyQueue:
         finally:
             self._schema_changes -= 1
 
-    async def checkpoint(self) -> int:
+    async def checkpoint(self) -> Lsn:
         """Checkpoint the DuckDB file and return the LSN that it durably holds.
 
         Raises:
@@ -333,7 +334,7 @@ class ApplyQueue:
             self.checkpointed_lsn, self.checkpointed_time_us = lsn, self._applier.checkpointed_time_us
         return lsn
 
-    async def _write_checkpoint(self) -> int:
+    async def _write_checkpoint(self) -> Lsn:
         run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
         self._is_checkpointing = True
         try:

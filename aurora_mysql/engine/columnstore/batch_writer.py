@@ -26,6 +26,7 @@ from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import load_change, measure_change
+from aurora_mysql.util.lsn import Lsn
 
 #: A delta is merged when it has changed 1/N of its table, so each changed row pays for scanning N keys.
 MERGE_DIVISOR = 100
@@ -72,7 +73,7 @@ class BatchWriter:
         store: ColumnStore,
         tables: TableStates,
         get_statements: Callable[[int], RowStatements],
-        first_lsn: int,
+        first_lsn: Lsn,
         streamed: Collection[int] = (),
     ) -> None:
         self._store = store

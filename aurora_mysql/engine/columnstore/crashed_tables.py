@@ -16,6 +16,7 @@ import msgpack
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.columnstore.file_errors import find_file_failure
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +63,7 @@ class CrashedTables:
         log.error("%s is marked as crashed (1194), its rows can't be applied: %s", name, error)
         return True
 
-    def may_fail_again(self, lsn: int) -> bool:
+    def may_fail_again(self, lsn: Lsn) -> bool:
         """Return True if redo from `lsn` on includes some that is replayed after a failure."""
         return lsn < self._failed_before.stop
 

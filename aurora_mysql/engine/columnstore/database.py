@@ -42,6 +42,7 @@ from aurora_mysql.errors import CheckpointBlockedError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import HEADER_BYTES
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -207,8 +208,8 @@ class ColumnStore:
         with suppress(duckdb.TransactionException):
             self.memory.run_repeatable(lambda: self._root.execute("ROLLBACK"))
 
-    def applied_lsn(self) -> int:
-        return int(self._root.execute("SELECT lsn FROM vol.main.aurora_applied").fetchall()[0][0])
+    def applied_lsn(self) -> Lsn:
+        return Lsn(self._root.execute("SELECT lsn FROM vol.main.aurora_applied").fetchall()[0][0])
 
     def meta(self, key: str) -> bytes | None:
         rows = self._execute_cached("SELECT v FROM vol.main.aurora_meta WHERE k = $1", [key]).fetchall()

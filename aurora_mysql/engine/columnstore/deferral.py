@@ -17,6 +17,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import count_inserted
+from aurora_mysql.util.lsn import ZERO_LSN
 
 #: For this long after a DuckDB read, more reads are expected and the backlog is kept small.
 RECENT_READ_S = 10.0
@@ -32,7 +33,7 @@ class Deferral:
     def __init__(self, applier: Applier, layout_of: Callable[[Table], ArrowLayout]) -> None:
         self._applier = applier
         self._layout_of = layout_of
-        self.lsn = 0
+        self.lsn = ZERO_LSN
         #: The estimated rows of each table with deferred changes, by table id.
         self._table_rows: dict[int, int] = {}
         self._read_until_s: dict[int, float] = {}

@@ -14,6 +14,7 @@ import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import name_delta_tables, quote
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.util.lsn import Lsn
 
 #: The name of the column that orders changes. No MySQL name ends with a space.
 STEP = "step "
@@ -30,7 +31,7 @@ class Delta:
     """
 
     table: Table
-    first_lsn: int
+    first_lsn: Lsn
     keys: pa.Table
     rows: pa.Table
     steps: int = 1
@@ -38,7 +39,7 @@ class Delta:
     stored_rows: int = 0
 
     @classmethod
-    def start(cls, table: Table, lsn: int, keys: pa.Table, rows: pa.Table) -> Delta:
+    def start(cls, table: Table, lsn: Lsn, keys: pa.Table, rows: pa.Table) -> Delta:
         return cls(table, lsn, add_step(keys, 0), add_step(rows, 0))
 
     def extend(self, keys: pa.Table, rows: pa.Table) -> Delta:

@@ -22,6 +22,7 @@ from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import StorageError
 from aurora_mysql.util.formats import Format, Formats
+from aurora_mysql.util.lsn import ZERO_LSN
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +31,7 @@ _KEYS_TABLE = re.compile(r"t(\d+)_delta_keys")
 
 def _start_empty(table: Table) -> Delta:
     layout = ArrowLayout(table)
-    return Delta.start(table, 0, layout.keys(()), layout.rows(()))
+    return Delta.start(table, ZERO_LSN, layout.keys(()), layout.rows(()))
 
 
 def _describe_layout(table: Table) -> object:

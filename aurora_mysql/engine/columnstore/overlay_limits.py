@@ -12,6 +12,7 @@ from aurora_mysql.engine.columnstore.snapshot import Snapshot, open_snapshot
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.redo.spilled_changes import is_spilled, measure_change
+from aurora_mysql.util.lsn import Lsn
 
 #: A snapshot overlays at most this many rows of a table from one commit, and this many bytes from all commits.
 MAX_COMMIT_ROWS = 10_000
@@ -20,7 +21,7 @@ MAX_TABLE_BYTES = 16 << 20
 
 def open_partial_snapshot(
     store: ColumnStore,
-    lsn: int,
+    lsn: Lsn,
     pending: Iterable[Commit],
     catalog: Catalog,
     table_ids: Collection[int] | None = None,
@@ -44,9 +45,9 @@ def _select_tables(commit: Commit, table_ids: Collection[int]) -> Commit:
     return replace(commit, changes=[change for change in commit.changes if change.table_id in table_ids])
 
 
-def _find_oversized(commits: Iterable[Commit]) -> dict[int, int]:
+def _find_oversized(commits: Iterable[Commit]) -> dict[int, Lsn]:
     """Return by table id the LSN of the last commit with which the table's changes exceed a limit."""
-    lsns: dict[int, int] = {}
+    lsns: dict[int, Lsn] = {}
     sizes_bytes = Counter[int]()
     for commit in commits:
         rows = Counter[int]()

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.redo.record import Commit, SchemaChange
+from aurora_mysql.util.lsn import Lsn
 
 _CREATE_OR_DROP = re.compile(r"CREATE TABLE [\w.]+ \(|CREATE INDEX |DROP (TABLE|VIEW) ")
 _REDEFINITION = re.compile(r"CREATE VIEW |ALTER TABLE [\w.]+ ADD COLUMN ")
@@ -41,9 +42,9 @@ def list_dropped(change: SchemaChange) -> list[str]:
     return [found[1] for found in map(_DROP_TABLE.match, change.statements) if found]
 
 
-def find_drops(commits: Sequence[Commit]) -> dict[str, int]:
+def find_drops(commits: Sequence[Commit]) -> dict[str, Lsn]:
     """Return the storage names of the tables that `commits` drop before anything reads them, with each drop's LSN."""
-    drops: dict[str, int] = {}
+    drops: dict[str, Lsn] = {}
     for commit in commits:
         if commit.schema is not None:
             if not ignores_rows(commit.schema):

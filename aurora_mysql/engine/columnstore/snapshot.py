@@ -27,6 +27,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rows.large_overlay import LargeOverlay
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.redo.record import Commit, Row
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 _APPLIED = "SELECT lsn FROM vol.main.aurora_applied"
 _COPIED_BATCH_ROWS = 16_384
@@ -152,8 +153,8 @@ class Snapshot:
     `lacking` has the tables that can't be read, each with the LSN that DuckDB must reach for a snapshot that can.
     """
 
-    lsn: int
-    base_lsn: int
+    lsn: Lsn
+    base_lsn: Lsn
     cursor: duckdb.DuckDBPyConnection
     pending: Sequence[Commit]
     catalog: Catalog
@@ -163,12 +164,12 @@ class Snapshot:
     broken: bool = False
     newer_tables: frozenset[int] = frozenset()
     sources: dict[int, str] = field(default_factory=dict)
-    lacking: Mapping[int, int] = field(default_factory=dict)
+    lacking: Mapping[int, Lsn] = field(default_factory=dict)
     _images: dict[int, dict[Key, Row | None]] = field(default_factory=dict)
 
-    def get_lacking_lsn(self, tables: Iterable[Table]) -> int:
+    def get_lacking_lsn(self, tables: Iterable[Table]) -> Lsn:
         """Return the highest LSN that `lacking` has for `tables`, or 0."""
-        return max([self.lacking.get(table.id, 0) for table in tables], default=0)
+        return max([self.lacking.get(table.id, ZERO_LSN) for table in tables], default=ZERO_LSN)
 
     def get_source(self, table: Table, candidates: str = "") -> str:
         """Return the relation that has the table's rows, apart from its :meth:`images`. Call on a worker thread.
@@ -213,7 +214,7 @@ class Snapshot:
         return images
 
 
-def collect_images(keys: TableKeys, commits: Iterable[Commit], after_lsn: int, up_to_lsn: int) -> dict[Key, Row | None]:
+def collect_images(keys: TableKeys, commits: Iterable[Commit], after_lsn: Lsn, up_to_lsn: Lsn) -> dict[Key, Row | None]:
     """Return the net effect on one table of the commits in (after_lsn, up_to_lsn]."""
     images: dict[Key, Row | None] = {}
     table_id = keys.table.id
@@ -229,7 +230,7 @@ def collect_images(keys: TableKeys, commits: Iterable[Commit], after_lsn: int, u
     return images
 
 
-def open_snapshot(store: ColumnStore, lsn: int, pending: Iterable[Commit], catalog: Catalog) -> Snapshot:
+def open_snapshot(store: ColumnStore, lsn: Lsn, pending: Iterable[Commit], catalog: Catalog) -> Snapshot:
     """Open a snapshot at `lsn`, on a worker thread. `pending` has the commits that DuckDB may not have yet."""
     cursor = store.borrow()
     try:
@@ -242,14 +243,14 @@ def open_snapshot(store: ColumnStore, lsn: int, pending: Iterable[Commit], catal
     )
 
 
-def _begin(store: ColumnStore, cursor: duckdb.DuckDBPyConnection) -> tuple[int, Mapping[str, Delta]]:
+def _begin(store: ColumnStore, cursor: duckdb.DuckDBPyConnection) -> tuple[Lsn, Mapping[str, Delta]]:
     """Begin a transaction, and return its LSN and its deltas.
 
     DuckDB takes its snapshot at the first table access, so reading `aurora_applied` both pins it and gives its LSN.
     """
     cursor.execute(parse_cached(cursor, "BEGIN"))
     with store.delta_lock:
-        return int(cursor.execute(parse_cached(cursor, _APPLIED)).fetchall()[0][0]), store.deltas
+        return Lsn(cursor.execute(parse_cached(cursor, _APPLIED)).fetchall()[0][0]), store.deltas
 
 
 def reopen_snapshot(store: ColumnStore, snapshot: Snapshot) -> None:

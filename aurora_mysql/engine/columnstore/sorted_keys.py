@@ -24,6 +24,7 @@ from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.redo.record import Row
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +47,7 @@ class _Index:
 
     table: Table
     name: str
-    lsn: int
+    lsn: Lsn
     end_row_id: int
     row_id_bits: int
     built_s: float
@@ -68,7 +69,7 @@ class SortedKeys:
         self._failed: set[tuple[int, str]] = set()
         self._built = 0
 
-    def build(self, table: Table, column: str, lsn: int) -> None:
+    def build(self, table: Table, column: str, lsn: Lsn) -> None:
         """Index a column, unless that is done. After a failure, lookups scan until the next checkpoint."""
         key, con = (table.id, column), self._store.root
         if key not in self.indexes and key not in self._failed:

@@ -24,6 +24,7 @@ from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.header import StoredRecord, find_first_lsn
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.redo.spilled_changes import measure_change
+from aurora_mysql.util.lsn import Lsn
 
 #: The memory of the commits that wait for the catch-up, and that of a commit apart from its rows.
 _MAX_WAITING_BYTES, _COMMIT_BYTES = 64 << 20, 500
@@ -45,7 +46,7 @@ class RedoSource:
     """
 
     volume_id: str
-    read: Callable[[int, int], Iterator[StoredRecord]]
+    read: Callable[[Lsn, Lsn], Iterator[StoredRecord]]
     has_peers: bool = False
     source_volume_id: str | None = None
 
@@ -57,7 +58,7 @@ class RedoSource:
 @dataclass(slots=True)
 class _Behind:
     copy: TableCopy
-    next_lsn: int
+    next_lsn: Lsn
     spare_rows: int
 
 
@@ -69,7 +70,7 @@ class CatchUp:
     """Belongs to the event loop. `position` is the LSN and the time of the engine's last commit."""
 
     def __init__(
-        self, saved: SavedState, redo: RedoSource, position: tuple[int, int], file: StoreFile, workers: Workers
+        self, saved: SavedState, redo: RedoSource, position: tuple[Lsn, int], file: StoreFile, workers: Workers
     ) -> None:
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
         self._file, self._failed_reads = file, 0
@@ -166,7 +167,7 @@ class CatchUp:
                 raise StorageError(str(error)) from error
             await asyncio.sleep(_RETRY_S)
 
-    def _read_commits(self, first_lsn: int, last_lsn: int) -> Iterator[list[Commit]]:
+    def _read_commits(self, first_lsn: Lsn, last_lsn: Lsn) -> Iterator[list[Commit]]:
         """Yield the commits that end between two LSNs, in batches."""
         first_lsn = find_first_lsn(next(self._read_records(first_lsn, first_lsn)))
         assembler, records = CommitAssembler(self._file.path.parent), self._read_records(first_lsn, last_lsn)
@@ -180,7 +181,7 @@ class CatchUp:
                     break
             yield commits
 
-    def _read_records(self, first_lsn: int, last_lsn: int) -> Iterator[StoredRecord]:
+    def _read_records(self, first_lsn: Lsn, last_lsn: Lsn) -> Iterator[StoredRecord]:
         records = self._redo.read(first_lsn, last_lsn)
         for lsn in range(first_lsn, last_lsn + 1):
             record = next(records, None)

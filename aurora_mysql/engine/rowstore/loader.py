@@ -23,6 +23,7 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.rowstore.unfit_tables import UnfitTables
 from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.util.lsn import Lsn
 
 #: A load passes this much to the store at a time.
 _LOAD_BYTES = 8 << 20
@@ -44,7 +45,7 @@ class TableLoader:
         file: StoreFile,
         workers: Workers,
         apply_queue: ApplyQueue,
-        get_changed_lsn: Callable[[int], int],
+        get_changed_lsn: Callable[[int], Lsn],
         unfit: UnfitTables,
     ) -> None:
         self._unfit = unfit

@@ -12,6 +12,7 @@ from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.layout import Positions
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.redo.record import Row
+from aurora_mysql.util.lsn import Lsn
 
 #: DuckDB answers a search that finds more rows.
 MAX_ROWS = 2048
@@ -28,7 +29,7 @@ class ValueLookup:
     columns: IndexColumns
     values: Sequence[Key]
 
-    def find(self, stored: TableRows, lsn: int) -> Sequence[Row] | None:
+    def find(self, stored: TableRows, lsn: Lsn) -> Sequence[Row] | None:
         """Return the committed rows at `lsn`, or None if DuckDB must search."""
         index = stored.layout.by_values.get(self.columns.positions)
         if index is None:
@@ -70,7 +71,7 @@ class TableView:
 
     __slots__ = ("lsn", "own", "stored")
 
-    def __init__(self, stored: TableRows, lsn: int, own: OwnRows | None) -> None:
+    def __init__(self, stored: TableRows, lsn: Lsn, own: OwnRows | None) -> None:
         self.stored, self.lsn, self.own = stored, lsn, own
 
     def get(self, key: Key) -> Sequence[Row] | None:

@@ -11,6 +11,8 @@ from collections.abc import Callable, Generator
 from contextlib import closing
 from typing import TypeVar
 
+from aurora_mysql.util.lsn import Lsn
+
 _Item = TypeVar("_Item")
 
 #: Each redo record allows this much pause, so a job on an idle instance runs at full speed.
@@ -24,7 +26,7 @@ _MAX_PAUSE_S = 0.5
 class Pauses:
     """Belongs to one job, which runs on one worker thread at a time. It pauses for `ratio` times its CPU time."""
 
-    def __init__(self, get_lsn: Callable[[], int], ratio: float) -> None:
+    def __init__(self, get_lsn: Callable[[], Lsn], ratio: float) -> None:
         self._get_lsn, self._ratio = get_lsn, ratio
         self._lsn, self._allowance_s, self._cpu_s = get_lsn(), 0.0, 0.0
 

@@ -40,6 +40,7 @@ from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.redo.spilled_changes import is_spilled
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +71,7 @@ class RowStore:
         collector: Collector,
         get_catalog: Callable[[], Catalog],
         keys_of: Callable[[TableDefinition], TableKeys],
-        get_horizon_lsn: Callable[[], int],
+        get_horizon_lsn: Callable[[], Lsn],
         on_readable: Callable[[int, Table | None], None],
         take_native_hits: Callable[[], dict[int, int]],
     ) -> None:
@@ -92,7 +93,7 @@ class RowStore:
         self._catch_up_awaited_s: float | None = None
         self._services: list[asyncio.Task[None]] = []
         #: The LSN of the last schema change that was installed. It may not be in the catalog yet.
-        self._installed_schema_lsn = 0
+        self._installed_schema_lsn = ZERO_LSN
         #: The approximate number of rows of each table, by its storage name.
         self._sizes: Counter[str] = Counter()
         #: The copies for whose backlog large commits must wait, and perhaps small ones.
@@ -249,7 +250,7 @@ class RowStore:
             copy = self._find_overloaded(for_large)
             await (self.file.wait_for_flush() if copy is None else copy.wait_until_idle())
 
-    def _list_saveable(self) -> tuple[list[TableCopy], int] | None:
+    def _list_saveable(self) -> tuple[list[TableCopy], Lsn] | None:
         if self._catch_up is not None or self.changes.schema_lsn < self._installed_schema_lsn:
             return None
         return self._list_used(), self.file.position[0]

@@ -23,6 +23,7 @@ from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.catalog_codec import decode_delta, encode_delta
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +40,7 @@ class OpenedTable:
 
     native: Table
     layout: StoreLayout
-    next_lsn: int
+    next_lsn: Lsn
     rows: int
 
 
@@ -48,7 +49,7 @@ class SavedState:
     """`lsn` and `commit_time_us` identify the newest commit that the tables may have rows of."""
 
     store: Store
-    lsn: int
+    lsn: Lsn
     commit_time_us: int
     tables: list[OpenedTable]
 
@@ -87,7 +88,7 @@ def _describe(layout: StoreLayout) -> bytes:
     return described
 
 
-def _is_within(position: tuple[int, int] | None, newest: tuple[int, int] | None) -> bool:
+def _is_within(position: tuple[Lsn, int] | None, newest: tuple[Lsn, int] | None) -> bool:
     return newest is None or (position is not None and position[0] <= newest[0] and position[1] <= newest[1])
 
 
@@ -122,7 +123,7 @@ class Saver:
         file: StoreFile,
         workers: Workers,
         volume_id: str,
-        list_copies: Callable[[], tuple[list[TableCopy], int] | None],
+        list_copies: Callable[[], tuple[list[TableCopy], Lsn] | None],
     ) -> None:
         self._file, self._workers, self._volume_id, self._list_copies = file, workers, volume_id, list_copies
         self._descriptions: WeakKeyDictionary[StoreLayout, bytes] = WeakKeyDictionary()
@@ -178,7 +179,7 @@ class Saver:
             self._hold.end_reason, self._hold = reason, None
 
     @asynccontextmanager
-    async def hold(self, newest: tuple[int, int] | None = None) -> AsyncIterator[Lease]:
+    async def hold(self, newest: tuple[Lsn, int] | None = None) -> AsyncIterator[Lease]:
         """Save the store, and keep that state in the file. Raises StorageError, StoreError or OSError.
 
         Flushes continue, because redb overwrites no page of the last saved state. Concurrent leases share one state.
@@ -200,7 +201,7 @@ class Saver:
             if not hold.leases and hold is self._hold:
                 self.revoke("the lease has ended")
 
-    async def _begin_hold(self, newest: tuple[int, int] | None) -> _Hold:
+    async def _begin_hold(self, newest: tuple[Lsn, int] | None) -> _Hold:
         store = self._file.store
         if _is_within(self._file.position, newest):
             store = await self._save(_HOLD_TIMEOUT_S, spares_disk=False)
@@ -249,7 +250,7 @@ class Saver:
         self._saved = summary if is_saved else None
         return is_saved
 
-    def _make_note(self, layout: StoreLayout, next_lsn: int, rows: int) -> bytes:
+    def _make_note(self, layout: StoreLayout, next_lsn: Lsn, rows: int) -> bytes:
         if layout not in self._descriptions:
             self._descriptions[layout] = _describe(layout)
         prepared = [index.columns for index in layout.more_indexes]

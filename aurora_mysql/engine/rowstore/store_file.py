@@ -19,13 +19,14 @@ from aurora_mysql.core._native import Filler, Store, StoreError
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import StorageError
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.memory_files import create_memory_file
 
 log = logging.getLogger(__name__)
 
 FILE_NAME = "row-store"
 #: The LSN of a read that sees every commit.
-NEWEST = sys.maxsize
+NEWEST = Lsn(sys.maxsize)
 
 #: The file leaves this share of its disk free, but on a large disk no more than this many bytes.
 _RESERVED_SHARE = 0.1
@@ -67,7 +68,7 @@ class StoreFile:
         directory: Path,
         options: EngineOptions,
         executor: Executor,
-        get_horizon_lsn: Callable[[], int],
+        get_horizon_lsn: Callable[[], Lsn],
         on_failure: Callable[[Store, Exception], None],
         *,
         is_kept: bool,
@@ -76,11 +77,11 @@ class StoreFile:
         self.path, self.incoming_path = directory / FILE_NAME, directory / f"{FILE_NAME}.incoming"
         self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
-        self.position = 0, 0
+        self.position = ZERO_LSN, 0
         #: The position when a peer's file was last requested. The volume of a new cluster lacks that commit's redo.
-        self.requested_position: tuple[int, int] | None = None
+        self.requested_position: tuple[Lsn, int] | None = None
         #: The position at which the file's last save began, or None if it has no saved state.
-        self.saved_position: tuple[int, int] | None = None
+        self.saved_position: tuple[Lsn, int] | None = None
         #: Set when a saved file is opened, until read_ahead.py has noticed that.
         self.has_opened = asyncio.Event()
         #: The file's last size limit, and the setting or the resource that has set it.
@@ -286,7 +287,7 @@ class StoreFile:
         """Return True if the memtables are large enough for a flush."""
         return store.memtable_bytes >= self.flush_bytes
 
-    def flush(self, store: Store, horizon_lsn: int) -> None:
+    def flush(self, store: Store, horizon_lsn: Lsn) -> None:
         """Write the memtables to the file. Call this on a worker thread."""
         self.update_limit(store)
         size_bytes = store.memtable_bytes

@@ -28,6 +28,7 @@ from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, load_change, measure_change
 from aurora_mysql.util.gil import yield_gil
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -76,8 +77,9 @@ class TableCopy:
         self.on_idle: Callable[[], None] = lambda: None
         self.on_failure: Callable[[Exception], None] = lambda _: None
         self.is_complete = self.is_dropped = False
-        self._backlog: deque[tuple[int, TableChange | Redefinition]] = deque()
-        self._backlog_rows = self._defined_lsn = 0
+        self._backlog: deque[tuple[Lsn, TableChange | Redefinition]] = deque()
+        self._backlog_rows = 0
+        self._defined_lsn = ZERO_LSN
         #: For each change in the backlog, its memory, and its rows unless its commit is large. Their sums follow.
         self._sizes: deque[tuple[int, int]] = deque()
         self._backlog_bytes = 0
@@ -91,11 +93,11 @@ class TableCopy:
         return self._applying is None
 
     @property
-    def waiting_lsn(self) -> int | None:
+    def waiting_lsn(self) -> Lsn | None:
         """The LSN of the oldest commit that is not wholly applied."""
         return self._backlog[0][0] if self._backlog else None
 
-    def add_change(self, lsn: int, change: TableChange, horizon_lsn: int, commit_rows: int) -> None:
+    def add_change(self, lsn: Lsn, change: TableChange, horizon_lsn: Lsn, commit_rows: int) -> None:
         """Apply a change, or queue it if the `commit_rows` up to here take too long."""
         self.rows += estimate_growth(change)
         if self._applying is None and commit_rows <= MAX_INLINE_ROWS and self._is_quick(change):
@@ -131,11 +133,11 @@ class TableCopy:
         """True if further small commits must wait too. One or two large commits don't cause that."""
         return self._small_rows > _MAX_BACKLOG_ROWS or self._backlog_bytes > _MAX_BACKLOG_BYTES
 
-    def add_redefinition(self, lsn: int, redefinition: Redefinition) -> None:
+    def add_redefinition(self, lsn: Lsn, redefinition: Redefinition) -> None:
         self.last_layout = redefinition.layout
         self._queue(lsn, redefinition)
 
-    def complete(self, min_lsn: int) -> None:
+    def complete(self, min_lsn: Lsn) -> None:
         """Let snapshots from `min_lsn` on read the table, which now has all rows."""
         self.native.finish_load(min_lsn)
         self.is_complete = True
@@ -181,7 +183,7 @@ class TableCopy:
             self.drop()
             report(error)
 
-    def _queue(self, lsn: int, item: TableChange | Redefinition) -> None:
+    def _queue(self, lsn: Lsn, item: TableChange | Redefinition) -> None:
         self._backlog.append((lsn, item))
         if self._applying is None:
             self._applying = self._workers.start(self._run(self._apply_backlog))
@@ -234,7 +236,7 @@ class TableCopy:
                 elif number:
                     yield_gil()
 
-    def _ingest(self, lsn: int, changes: list[TableChange]) -> Generator[bool, None, None]:
+    def _ingest(self, lsn: Lsn, changes: list[TableChange]) -> Generator[bool, None, None]:
         native, records, left_rows = self.native, Records(), sum(map(count_rows, changes))
         native.expect_bulk_rows(left_rows)
         for part in _split_changes(changes, _MIN_INGESTED_ROWS):
@@ -246,7 +248,7 @@ class TableCopy:
                 native.ingest(records, lsn, self._file.get_horizon_lsn())
                 yield True
 
-    async def _redefine(self, lsn: int, new: Redefinition) -> None:
+    async def _redefine(self, lsn: Lsn, new: Redefinition) -> None:
         def read_added(cursor: duckdb.DuckDBPyConnection) -> Batch:
             with cursor.sql(new.added_query).to_arrow_reader(1) as reader:
                 (batch,) = new.layout.convert(list(reader))
@@ -278,7 +280,7 @@ class TableCopy:
         self._building = None
 
     def _build_steps(
-        self, native: Table, lsn: int, pause: Callable[[], None] | None = None
+        self, native: Table, lsn: Lsn, pause: Callable[[], None] | None = None
     ) -> Generator[bool, None, None]:
         self._file.update_limit(self.store)
         filler = native.begin_build(self._file.path.parent, lsn)
@@ -312,7 +314,7 @@ def _get_min_bulk_rows(layout: StoreLayout) -> int:
     return sys.maxsize if layout.table.is_rebuild else _MIN_BULK_ROWS
 
 
-def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:
+def _apply_change(native: Table, layout: StoreLayout, lsn: Lsn, change: TableChange, horizon_lsn: Lsn) -> None:
     deleted, rows, batches = _convert_change(layout, change)
     if len(change.upserts) >= _get_min_bulk_rows(layout):
         native.expect_bulk_rows(len(change.upserts))

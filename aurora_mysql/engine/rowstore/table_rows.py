@@ -18,6 +18,7 @@ from aurora_mysql.engine.rowstore.store_file import NEWEST, StoreFile
 from aurora_mysql.engine.rowstore.table_copy import ReloadError, TableCopy
 from aurora_mysql.engine.rowstore.unapplied import UnappliedRows
 from aurora_mysql.redo.record import Row
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -49,7 +50,7 @@ class TableRows:
         self.policy = LoadPolicy()
         self.unapplied = UnappliedRows(keys)
         #: The LSN of the newest bulk change, which `unapplied` lacks.
-        self.bulk_lsn = 0
+        self.bulk_lsn = ZERO_LSN
         #: The table in the native store, from the start of its load.
         self.copy: TableCopy | None = None
         self._readable: _native.Table | None = None
@@ -85,7 +86,7 @@ class TableRows:
     def layout(self) -> StoreLayout:
         return StoreLayout(self.keys)
 
-    def get(self, key: Key, lsn: int) -> Sequence[Row] | None:
+    def get(self, key: Key, lsn: Lsn) -> Sequence[Row] | None:
         """Return the row with a normalized key as of `lsn`, as a sequence of at most one row."""
         if self._readable is None:
             return None
@@ -100,7 +101,7 @@ class TableRows:
         self,
         index: int,
         ranges: KeyRanges,
-        lsn: int,
+        lsn: Lsn,
         limit: int,
         *,
         offset: int = 0,
@@ -117,12 +118,12 @@ class TableRows:
             self.report_failure(error)
             return None
 
-    def open_for_search(self, lsn: int) -> tuple[_native.Table, int] | None:
+    def open_for_search(self, lsn: Lsn) -> tuple[_native.Table, Lsn] | None:
         """Return what the row executor needs to read the table as of `lsn`, or None if it isn't readable."""
         self.hits += self._readable is not None
         return None if self._readable is None else (self._readable, lsn)
 
-    def _resolve(self, lsn: int) -> int:
+    def _resolve(self, lsn: Lsn) -> Lsn:
         """Replace NEWEST, at which a read could see a part of the commit that the core is installing."""
         return self._collector.collect() if lsn == NEWEST else lsn
 

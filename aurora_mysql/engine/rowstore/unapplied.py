@@ -11,9 +11,10 @@ from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit, Row, TableChange
+from aurora_mysql.util.lsn import Lsn
 
 #: A commit's LSN, and one of its changes.
-LoggedChange = tuple[int, TableChange]
+LoggedChange = tuple[Lsn, TableChange]
 _MAX_FOLLOWED_ROWS, _MAX_FOLLOWED_BYTES = 10_000, 16 << 20
 
 
@@ -53,7 +54,7 @@ class UnappliedRows:
         self._indexed: deque[CommitBatch] = deque()
         self._new: deque[CommitBatch] = deque()
         self._rows: dict[Key, Row | None] = {}
-        self._lsns: dict[Key, int] = {}
+        self._lsns: dict[Key, Lsn] = {}
         self._unique: dict[tuple[str, Key], Row] = {}
         self._followers = WeakSet[ChangeFollower]()
 
@@ -78,7 +79,7 @@ class UnappliedRows:
         commits = [commit for batch in (*self._indexed, *self._new) for commit in batch.commits]
         return [(commit.lsn, change) for commit in commits for change in self._select(commit)]
 
-    def discard_up_to(self, applied_lsn: int) -> None:
+    def discard_up_to(self, applied_lsn: Lsn) -> None:
         while self._indexed and self._indexed[0].lsn <= applied_lsn:
             batch = self._indexed.popleft()
             for key, _ in self._list_batch_images(batch):

@@ -28,6 +28,7 @@ from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_curso
 from aurora_mysql.engine.transaction.row_reads import prepare_fetch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
+from aurora_mysql.util.lsn import Lsn
 
 #: Analyzing a longer query would hold the GIL for too long.
 _MAX_SQL_LENGTH = 20_000
@@ -157,7 +158,7 @@ def _select_values(lookup: KeyLookup) -> tuple[str, list[object]]:
     return f"SELECT {quote(column)} FROM {other.table.physical_name} WHERE {quote(other.column)} IN ({values})", params
 
 
-async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequence[Row] | None:
+async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: Lsn) -> Sequence[Row] | None:
     """Return the committed rows of a lookup at `lsn`, or None if the row store can't."""
     table, stored = lookup.table, tx.engine.row_store.table(lookup.table.id)
     if stored is None or stored.keys.table is not table or not await tx.engine.row_store.load(stored, tx.ctx):

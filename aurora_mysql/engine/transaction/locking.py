@@ -16,6 +16,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.util.lsn import Lsn
 
 #: The number of locks that are taken before other sessions get the event loop.
 _LOCKS_PER_SLICE = 1_000
@@ -163,7 +164,7 @@ def count_locks(tx: Transaction) -> int:
     return counts.all + counts.gaps
 
 
-def get_last_lsn(tx: Transaction, table: Table) -> int:
+def get_last_lsn(tx: Transaction, table: Table) -> Lsn:
     """Return the LSN of the newest visible commit that changed rows of `table`."""
     return tx.engine.row_store.changes.last_lsn(table.id)
 

@@ -42,6 +42,7 @@ from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.batch import join_up_to
 from aurora_mysql.redo.record import Row
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.threads import create_on_thread
 
 #: A query that takes less time than this has not filled DuckDB's memory.
@@ -164,7 +165,7 @@ async def _looking_up_newest(
             engine.read_views.release([snapshot])
 
 
-async def _open_newest(tx: Transaction, tables: Sequence[Table], lsn: int) -> Snapshot:
+async def _open_newest(tx: Transaction, tables: Sequence[Table], lsn: Lsn) -> Snapshot:
     """Return a snapshot that has at least the commits to `tables` up to `lsn`, which must be the collected LSN."""
     engine = tx.engine
     queue = engine.apply_queue
@@ -179,7 +180,7 @@ async def _open_newest(tx: Transaction, tables: Sequence[Table], lsn: int) -> Sn
         engine.read_views.release([snapshot])
     with Waiting(tx.ctx, Wait.DUCKDB):
         await queue.wait(_get_last_lsn(tx, tables), tables)
-    return await create_on_thread(engine.executor, partial(open_snapshot, store, 0, (), engine.catalog), end)
+    return await create_on_thread(engine.executor, partial(open_snapshot, store, ZERO_LSN, (), engine.catalog), end)
 
 
 @asynccontextmanager
@@ -207,8 +208,8 @@ async def _reading_newest(
             engine.abandoned_queries.run_when_idle(cursor, end)
 
 
-def _get_last_lsn(tx: Transaction, tables: Sequence[Table]) -> int:
-    return max([tx.engine.row_store.changes.last_lsn(table.id) for table in tables], default=0)
+def _get_last_lsn(tx: Transaction, tables: Sequence[Table]) -> Lsn:
+    return max([tx.engine.row_store.changes.last_lsn(table.id) for table in tables], default=ZERO_LSN)
 
 
 async def _collect_uncommitted(

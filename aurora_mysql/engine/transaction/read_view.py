@@ -19,6 +19,7 @@ from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_curso
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.util.lsn import Lsn
 
 
 def hold_view(tx: Transaction) -> None:
@@ -50,7 +51,7 @@ async def start_snapshot(tx: Transaction) -> None:
         await take_view(tx)
 
 
-async def take_view(tx: Transaction) -> int:
+async def take_view(tx: Transaction) -> Lsn:
     """Return the LSN of the read view, and open it if necessary. This never suspends."""
     if lsn := tx.snapshot_lsn:
         return lsn
@@ -62,7 +63,7 @@ async def take_view(tx: Transaction) -> int:
     return lsn
 
 
-def may_have_mixed_states(tx: Transaction, start_lsn: int) -> bool:
+def may_have_mixed_states(tx: Transaction, start_lsn: Lsn) -> bool:
     """Return whether the reads made since `start_lsn` was visible may have seen different committed states."""
     engine = tx.engine
     if tx.keeps_view or engine.visible_lsn == start_lsn:

@@ -25,6 +25,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.util.lsn import ZERO_LSN
 
 Fetch = Callable[[duckdb.DuckDBPyConnection], list[Row]]
 
@@ -35,7 +36,7 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
     keys = tx.engine.keys_of(table)
     normal = keys.values_key(key)
     # The first read opens the read view, even if it finds one of the transaction's own rows.
-    lsn = await take_view(tx) if tx.keeps_view and not table.temporary else 0
+    lsn = await take_view(tx) if tx.keeps_view and not table.temporary else ZERO_LSN
     own = tx.own_rows(table)
     is_written, row = own.find(normal)
     if is_written:

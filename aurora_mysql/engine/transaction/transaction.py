@@ -25,6 +25,7 @@ from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 #: A point in a transaction: in its write set, and in the list of its locks. While it exists, the write set keeps the
 #: images that a rollback to it needs.
@@ -47,7 +48,7 @@ class Transaction:
     #: The number of its locks when the transaction last waited to replace them with table locks.
     locks_at_escalation = 0
     #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
-    prefetched: dict[tuple[int, str], tuple[int, dict[Key, Row | None]]] | None = None
+    prefetched: dict[tuple[int, str], tuple[Lsn, dict[Key, Row | None]]] | None = None
     #: Exists from when a table has many rows until the transaction ends.
     _encoder: CommitEncoder | None = None
 
@@ -71,7 +72,7 @@ class Transaction:
         self.handle.is_read_only = is_read_only
 
     @property
-    def snapshot_lsn(self) -> int:
+    def snapshot_lsn(self) -> Lsn:
         """The LSN of the read view, or 0 while there is none."""
         return self.handle.view_lsn
 
@@ -283,14 +284,14 @@ class Transaction:
         spool = ChangeSpool(self.engine.directory)
         return [change for own in tables for change in await own.collect_changes(spool)]
 
-    async def commit(self) -> int:
+    async def commit(self) -> Lsn:
         """Log the changes, and end the transaction once they are visible. Return their LSN, or 0 if there are none.
 
         Raises:
             MySQLError: as :meth:`CommitLog.commit`. The transaction is over in any case.
         """
         if not self.active or self._try_end_unused():
-            return 0
+            return ZERO_LSN
         engine, ctx = self.engine, self.ctx
         try:
             changes, temporary = await self.freeze(will_log=True)
@@ -306,7 +307,7 @@ class Transaction:
         except BaseException:
             self.discard()
             raise
-        lsn = 0
+        lsn = ZERO_LSN
         if changes:
             try:
                 with Waiting(ctx, Wait.COMMIT):
@@ -369,7 +370,7 @@ class Transaction:
         """Make the locks of an undecided commit block its own session too, which would otherwise overwrite its rows."""
         self.handle.change_session(next_session_id())
 
-    def _end_commit(self, lsn: int) -> None:
+    def _end_commit(self, lsn: Lsn) -> None:
         """Run :meth:`discard` once the commit is decided. `lsn` is 0 if it has failed."""
         if lsn:
             self.handle.publish_key_changes(lsn)

@@ -37,6 +37,7 @@ from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.postgresql.write.recheck import Recheck
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.util.lsn import Lsn
 
 _MAX_SEARCHES = 1_000
 
@@ -49,8 +50,8 @@ def describe_conflict(current: Row | None) -> PgError:
 class Sighting(NamedTuple):
     """The collected LSNs before and after a search, between which it has read its rows."""
 
-    first_lsn: int
-    last_lsn: int
+    first_lsn: Lsn
+    last_lsn: Lsn
 
 
 async def follow_row(

@@ -99,7 +99,9 @@ class CommitCapture:
             if self._records is None or type(parts) is SpilledRecords:
                 self._records = None
                 return
-            for lsn, part in enumerate(parts, last_lsn - len(parts) + 1):
+            lsn = last_lsn - len(parts)
+            for part in parts:
+                lsn += 1
                 self._records.append(RedoRecord(lsn, epoch, lsn == last_lsn, part))
                 self._queued_bytes += len(part)
             if self._queued_bytes > MAX_QUEUED_BYTES:

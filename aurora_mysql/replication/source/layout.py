@@ -18,6 +18,7 @@ from aurora_mysql.catalog.model import BINLOG_STATE_KEY, INTERNAL_DATABASE, Colu
 from aurora_mysql.engine.gtid_tags import TagNumbers
 from aurora_mysql.errors import VolumeFormatError
 from aurora_mysql.redo.record import Row
+from aurora_mysql.util.lsn import Lsn
 
 #: This table exists only while the log has every transaction since its start.
 CHUNK_TABLE_KEY = (INTERNAL_DATABASE, "binlog_chunks")
@@ -62,7 +63,7 @@ class Progress(NamedTuple):
     """The end of the log: it has all transactions up to `lsn`, and ends between two transactions."""
 
     cluster_id: str
-    lsn: int
+    lsn: Lsn
     next_gtid: int
     file_number: int
     end_offset: int

@@ -6,10 +6,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from aurora_mysql.replication.source.layout import Chunk, LogFile, Progress
+from aurora_mysql.util.lsn import Lsn
 
 
 class RedoRecord(NamedTuple):
-    lsn: int
+    lsn: Lsn
     epoch: int
     cpl: bool
     payload: bytes

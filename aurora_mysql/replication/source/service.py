@@ -23,6 +23,7 @@ from aurora_mysql.replication.worker_process import WorkerExitedError
 from aurora_mysql.sql.context.binary_log import LogStatus
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -34,7 +35,7 @@ _MAX_SILENT_FAILURES = 3
 class BinlogService:
     """Implements `BinaryLog`. While the log is off, it has no process and takes no part in commits."""
 
-    def __init__(self, services: InstanceServices, read_first_lsn: Callable[[], int]) -> None:
+    def __init__(self, services: InstanceServices, read_first_lsn: Callable[[], Lsn]) -> None:
         self._services, self._engine, self._read_first_lsn = services, services.engine, read_first_lsn
         self._cluster_id = services.cluster.cluster_id
         self._task: asyncio.Task[None] | None = None
@@ -45,7 +46,7 @@ class BinlogService:
         #: Wakes the waiting sessions.
         self._changed = asyncio.Event()
         self._failures = 0
-        self._failed_lsn = 0
+        self._failed_lsn = ZERO_LSN
         services.variables.watch(self._wakeup.set)
 
     # -- lifecycle --------------------------------------------------------------------------------------------------
@@ -85,7 +86,8 @@ class BinlogService:
                     log.warning("failed to write the binary log; trying again: %s", error)
                 else:
                     log.exception("failed to write the binary log; trying again")
-                self._failures, self._failed_lsn = self._failures + 1, self.needed_lsn or 0
+                self._failures += 1
+                self._failed_lsn = self.needed_lsn or ZERO_LSN
                 self._notify()
                 await asyncio.sleep(min(_FIRST_RETRY_S * self._failures**2, _MAX_RETRY_S))
 
@@ -165,11 +167,11 @@ class BinlogService:
         return count_gtids(self._next_gtid, self._tags)
 
     @property
-    def needed_lsn(self) -> int | None:
+    def needed_lsn(self) -> Lsn | None:
         """The oldest redo that the log still needs, or None if there is no log."""
         if not self._exists:
             return None
-        return 1 if self._writer is None else self._writer.store.state.progress.lsn + 1
+        return FIRST_LSN if self._writer is None else self._writer.store.state.progress.lsn + 1
 
     @property
     def size_bytes(self) -> int:

@@ -16,6 +16,7 @@ from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from aurora_mysql.replication.source import layout
 from aurora_mysql.replication.source.layout import Chunk, LogFile, LogState, Progress
 from aurora_mysql.replication.source.unlogged import UNLOGGED_ROWS
+from aurora_mysql.util.lsn import ZERO_LSN
 
 #: The newest chunks stay in memory, so that replicas that keep up need no query.
 _CACHE_BYTES, _CACHE_CHUNKS = 16 << 20, 4096
@@ -30,7 +31,7 @@ class LogStore:
     def __init__(self, engine: Engine, state: LogState, on_change: Callable[[], None]) -> None:
         self.state = state
         #: The LSN of this store's last commit.
-        self.last_lsn = 0
+        self.last_lsn = ZERO_LSN
         self._engine, self._on_change = engine, on_change
         self._state_table = engine.catalog.tables[BINLOG_STATE_KEY]
         self._table = engine.catalog.tables[layout.CHUNK_TABLE_KEY]

@@ -25,6 +25,7 @@ from aurora_mysql.redo.spilled_changes import is_spilled, load_change
 from aurora_mysql.replication.source.large_transaction import LargeTransaction
 from aurora_mysql.replication.source.layout import HISTORY_ROW, Annotation, unpack_state_row
 from aurora_mysql.replication.source.messages import RedoRecord
+from aurora_mysql.util.lsn import ZERO_LSN
 
 #: The effects of cascades are among the rows, so MySQL must not repeat them. A cluster reads the `RowsMode` instead.
 _ROWS_FLAGS = events.STATEMENT_END | events.NO_FOREIGN_KEY_CHECKS
@@ -101,8 +102,9 @@ class TransactionWriter:
     def _decode_rows(self, parts: Sequence[bytes], full_metadata: bool) -> RowTransactions | LargeTransaction | None:
         """Return the rows of an earlier step, whose records also have the definition of their table."""
         assembler = CommitAssembler(self._directory)
-        for lsn, part in enumerate(parts, 1):
-            if (commit := assembler.feed(RedoRecord(lsn, 0, lsn == len(parts), part))) and commit.schema:
+        for number, part in enumerate(parts, 1):
+            record = RedoRecord(ZERO_LSN + number, 0, number == len(parts), part)
+            if (commit := assembler.feed(record)) and commit.schema:
                 rows = self._collect_rows(commit, Catalog().apply(commit.schema.delta), full_metadata)
                 self._encoders.clear()
                 return rows

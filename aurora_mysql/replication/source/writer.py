@@ -16,8 +16,9 @@ from aurora_mysql.replication.source.messages import Batch, LogOptions, Output, 
 from aurora_mysql.replication.source.store import LogStore
 from aurora_mysql.replication.worker_process import WorkerProcess
 from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.util.lsn import Lsn
 
-ReadRedo = Callable[[int, int], Iterator[StoredRecord]]
+ReadRedo = Callable[[Lsn, Lsn], Iterator[StoredRecord]]
 
 #: Commits are collected for this long, because each batch costs a commit of its own.
 _BATCH_INTERVAL_S = 0.02
@@ -94,7 +95,7 @@ class LogWriter:
         elif to_lsn > store.last_lsn:  # the log must not hold back the redo of commits that it omits
             await store.write((), LogState(store.state.progress._replace(lsn=to_lsn), store.state.files))
 
-    async def _read_backlog(self, to_lsn: int) -> AsyncIterator[list[RedoRecord]]:
+    async def _read_backlog(self, to_lsn: Lsn) -> AsyncIterator[list[RedoRecord]]:
         next_lsn = self.store.state.progress.lsn + 1
         stored = self._read_redo(next_lsn, to_lsn)
         while next_lsn <= to_lsn:

@@ -15,6 +15,8 @@ from typing import Any, Final, NamedTuple, TypedDict
 
 import msgpack
 
+from aurora_mysql.util.lsn import Lsn
+
 VERSION: Final = 1
 
 # Frames from the front.
@@ -136,7 +138,7 @@ class Request(NamedTuple):
     """
 
     options: int
-    lsn: int
+    lsn: Lsn
     counters: Counters
     changes: Changes | None
     read_only_isolation: str | None
@@ -148,7 +150,7 @@ class Report(NamedTuple):
 
     flags: int
     isolation: str | None
-    lsn: int
+    lsn: Lsn
     counters: Counters
     changes: Changes | None
 

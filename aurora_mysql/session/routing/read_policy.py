@@ -16,6 +16,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.classifier import MAX_CLASSIFIED_CHARS, Access, Classifier
 from aurora_mysql.sql.statements.transactions import statements
+from aurora_mysql.util.lsn import Lsn
 
 EVENTUAL: Final = "EVENTUAL"
 GLOBAL: Final = "GLOBAL"
@@ -75,7 +76,7 @@ class ReadPolicy:
             return Access.WRITE
         return Access.BEGIN_READ_ONLY if begins else access
 
-    def must_wait(self, ctx: SessionContext, level: str, lsn: int) -> bool:
+    def must_wait(self, ctx: SessionContext, level: str, lsn: Lsn) -> bool:
         """Return True if a read at the consistency `level` must wait. `lsn` is the newest commit the session saw."""
         transaction = ctx.transaction
         if self._engine.is_writer or level == EVENTUAL:

@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
+
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.session import SessionContext
 
@@ -24,7 +26,7 @@ class ReplicaStatus:
     cpu_percent: float
     lag_ms: float
     last_update_us: int
-    oldest_view_lsn: int = 0
+    oldest_view_lsn: Lsn = ZERO_LSN
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +35,7 @@ class RegionalStatus:
 
     status: ReplicaStatus
     region: str
-    lsn: int
+    lsn: Lsn
 
 
 class ClusterView(Protocol):

@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from aurora_mysql.engine.transaction.queries import EncodedStream
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
+from aurora_mysql.util.lsn import Lsn
 
 #: Parameter types that can be serialized unchanged.
 _SERIALIZABLE_TYPES = (int, str, float, bytes, type(None))
@@ -34,7 +35,7 @@ class ReadRequest:
     on the reader (:class:`aurora_mysql.engine.rows.case_stats.SingleCase`).
     """
 
-    lsn: int
+    lsn: Lsn
     version: int
     sql: str
     params: Sequence[Value]

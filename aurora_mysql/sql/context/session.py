@@ -27,6 +27,7 @@ from aurora_mysql.sql.context.user_variables import UserVariables
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.sql.result import Value
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.locks.manager import LockOwner
@@ -110,7 +111,7 @@ class SessionContext:
     autocommit: bool = True
     next_isolation: str | None = None
     next_read_only: bool | None = None
-    seen_lsn: int = 0
+    seen_lsn: Lsn = ZERO_LSN
     last_insert_id: int = 0
     row_count: int = -1
     found_rows: int = 0

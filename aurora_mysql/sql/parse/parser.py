@@ -12,7 +12,6 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.parse.dialect import try_parse_leniently
 from aurora_mysql.sql.parse.fingerprint import Fingerprint
 from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
@@ -55,6 +54,9 @@ def parse_one_mysql(text: str, *, with_offsets: bool = False) -> exp.Expression:
     tree = try_parse_stored(statements[0].tokens, offsets, _build)
     if tree is not None:
         return tree
+    # Only text from the first release needs this parser, which is slow to load.
+    from aurora_mysql.sql.parse.lenient_parser import try_parse_leniently  # noqa: PLC0415
+
     tree = try_parse_leniently(text)
     if tree is None:
         raise_syntax_error(text)

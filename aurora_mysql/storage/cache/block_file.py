@@ -34,6 +34,7 @@ from aurora_mysql.storage.chunks.index import refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -129,7 +130,7 @@ class BlockFile:
         return 0 if self.fetcher is None else self.fetcher.fetched_bytes
 
     @property
-    def base_lsn(self) -> int:
+    def base_lsn(self) -> Lsn:
         """The LSN of the last checkpoint that this file was opened from or published as."""
         return self._map.base_lsn
 
@@ -292,7 +293,7 @@ class BlockFile:
         if old_pin is not None:
             old_pin.close()
 
-    def record_checkpoint(self, lsn: int) -> None:
+    def record_checkpoint(self, lsn: Lsn) -> None:
         with self._lock:
             self._map.base_lsn = lsn
             self._save_map()

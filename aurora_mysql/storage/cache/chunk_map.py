@@ -17,6 +17,7 @@ from zlib import crc32
 
 from aurora_mysql.storage.cache.geometry import list_chunks
 from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, get_index
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +31,9 @@ class ChunkMap:
         base_lsn: the LSN of the last checkpoint that the file was opened from or published as.
     """
 
-    def __init__(self, names: Sequence[str], size_bytes: int, base_lsn: int = 0, dirty: Iterable[int] = ()) -> None:
+    def __init__(
+        self, names: Sequence[str], size_bytes: int, base_lsn: Lsn = ZERO_LSN, dirty: Iterable[int] = ()
+    ) -> None:
         self.names, self.size_bytes, self.base_lsn, self.dirty = names, size_bytes, base_lsn, set(dirty)
 
     @property

@@ -21,6 +21,7 @@ from aurora_mysql.storage.checkpoints.shortening import Shortening
 from aurora_mysql.storage.chunks.blob_store import BlobStore, write_quorum
 from aurora_mysql.storage.chunks.index import ReadIndex
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +45,7 @@ class BucketSummary:
 
     first_commit_us: int = 0
     shortening: Shortening | None = None
-    incomplete_lsns: tuple[int, ...] = ()
+    incomplete_lsns: tuple[Lsn, ...] = ()
     conflict: str = ""
     problems: tuple[str, ...] = ()
 

@@ -13,6 +13,7 @@ from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, wri
 from aurora_mysql.storage.chunks.index import ReadIndex
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
 from aurora_mysql.storage.chunks.store import ChunkStore
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -40,12 +41,12 @@ class Manifests:
         self._check_answers(kind, answered, cause, require_quorum)
         return names
 
-    def count_stores_by_lsn(self) -> Counter[int]:
+    def count_stores_by_lsn(self) -> Counter[Lsn]:
         """Count the stores that have each checkpoint, judging by manifest names only."""
-        counts: Counter[int] = Counter()
+        counts: Counter[Lsn] = Counter()
         for store in self._stores:
             try:
-                counts.update(int(name) for name in map(manifest_name, store.list_names(CHECKPOINTS)) if name.isdigit())
+                counts.update(Lsn(name) for name in map(manifest_name, store.list_names(CHECKPOINTS)) if name.isdigit())
             except OSError as error:
                 log.log(log_level_for(error), "%s not listed in %s: %s", CHECKPOINTS, store, error)
         return counts
@@ -162,7 +163,7 @@ def _summarize(checkpoint: Checkpoint) -> Checkpoint:
     return dataclasses.replace(checkpoint, chunks=(), redo=())
 
 
-def to_manifest_name(lsn: int) -> str:
+def to_manifest_name(lsn: Lsn) -> str:
     """Return the name of the checkpoint at `lsn`."""
     return f"{lsn:020d}"
 

@@ -32,6 +32,7 @@ from aurora_mysql.storage.chunks.blob_store import (
     write_quorum,
 )
 from aurora_mysql.storage.chunks.store import ChunkScrubStats
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -62,8 +63,8 @@ class ArchivedObject(NamedTuple):
 class RedoRange(NamedTuple):
     """The records in one object. `time_us` is the time of the commit that the first record begins, or else 0."""
 
-    last_lsn: int
-    first_lsn: int
+    last_lsn: Lsn
+    first_lsn: Lsn
     time_us: int
 
     @property
@@ -122,7 +123,9 @@ class RedoArchive:
             raise StorageError(f"the archived redo {span.first_lsn}..{span.last_lsn} can't be read: {errors[0]}")
         raise DamagedObjectError(f"the archived redo {span.first_lsn}..{span.last_lsn} has no intact replica")
 
-    def list_ranges(self, from_lsn: int = 0, *, intact: bool = False, require_all: bool = False) -> Iterator[RedoRange]:
+    def list_ranges(
+        self, from_lsn: Lsn = ZERO_LSN, *, intact: bool = False, require_all: bool = False
+    ) -> Iterator[RedoRange]:
         """Yield the objects that end at or after `from_lsn`, by their last LSN.
 
         With `intact`, objects that are marked as damaged are left out.
@@ -133,7 +136,7 @@ class RedoArchive:
         return (span for span, replicas in self._count_replicas(from_lsn, require_all) if replicas > 0 or not intact)
 
     def find_chain(
-        self, from_lsn: int, *, durable: bool = False, excluded: Collection[RedoRange] = ()
+        self, from_lsn: Lsn, *, durable: bool = False, excluded: Collection[RedoRange] = ()
     ) -> Iterator[RedoRange]:
         """Yield objects that have the records from `from_lsn` on, up to the first record that none has.
 
@@ -153,7 +156,7 @@ class RedoArchive:
         except OSError as error:
             raise StorageError(f"the marker of {span.key} can't be updated: {error}") from error
 
-    def remove_below(self, lsn: int) -> None:
+    def remove_below(self, lsn: Lsn) -> None:
         """Delete the objects that end below `lsn`, and the leftovers of their interrupted writes."""
         end_key = f"{ARCHIVE_PREFIX}/{lsn:020d}"
         for store in self._stores:
@@ -165,7 +168,7 @@ class RedoArchive:
 
     def scrub_next(self, after: str, stats: ChunkScrubStats) -> str:
         """Check and repair the object that follows the name `after`. Return its name, or "" if there is none."""
-        from_lsn = int(match[1]) if (match := _KEY.fullmatch(after)) else 0
+        from_lsn = Lsn(match[1]) if (match := _KEY.fullmatch(after)) else ZERO_LSN
         span, unmarked = next((found for found in self._count_replicas(from_lsn) if found[0].key > after), (None, 0))
         if span is None:
             return ""
@@ -192,7 +195,7 @@ class RedoArchive:
 
     def replicate(self) -> None:
         """Copy each object that is intact anywhere to the stores that lack it. Raises OSError or StorageError."""
-        for span, replicas in self._count_replicas(0, require_all=True):
+        for span, replicas in self._count_replicas(ZERO_LSN, require_all=True):
             if replicas >= len(self._stores):
                 continue
             try:
@@ -204,7 +207,7 @@ class RedoArchive:
                 if not store.has(span.key):
                     store.write(span.key, packed)
 
-    def _count_replicas(self, from_lsn: int, require_all: bool = False) -> Iterator[tuple[RedoRange, int]]:
+    def _count_replicas(self, from_lsn: Lsn, require_all: bool = False) -> Iterator[tuple[RedoRange, int]]:
         """Yield each object with the number of its replicas that have no marker."""
         self._stores.refresh()
         stores, failed = list(self._stores), list[BlobStore]()
@@ -222,7 +225,8 @@ class RedoArchive:
         for key, group in itertools.groupby(keys, lambda key: key.removesuffix(DAMAGED_SUFFIX)):
             same = list(group)
             if key in same and (match := _KEY.fullmatch(key)):
-                yield RedoRange(*map(int, match.groups())), 2 * same.count(key) - len(same)
+                span = RedoRange(Lsn(match[1]), Lsn(match[2]), int(match[3]))
+                yield span, 2 * same.count(key) - len(same)
 
     def _read_intact(self, store: BlobStore, span: RedoRange, errors: list[Exception]) -> bytes | None:
         try:

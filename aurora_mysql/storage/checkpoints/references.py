@@ -17,6 +17,7 @@ from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, decode_pa
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util.gil import yield_gil
+from aurora_mysql.util.lsn import ZERO_LSN
 
 _DIGEST = re.compile(rb"[0-9a-f]{40}")
 #: Either key identifies the remains of a manifest with index chunks. Any manifest may list the format "index_chunks".
@@ -56,7 +57,7 @@ def read_other_checkpoints(manifests: Manifests, record: BucketRecord, known: It
         for document in documents:
             digests = tuple(digest.decode() for digest in _DIGEST.findall(document))
             chunks = IndexedNames(digests, 0, refuse_read) if _INDEX_KEYS.search(document) else digests
-            states.append(Checkpoint(0, 0, 1, "", chunks))
+            states.append(Checkpoint(ZERO_LSN, 0, 1, "", chunks))
     return states
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.storage.chunks.index import count_shared, get_index, iter_changed
 from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 #: The number of checkpoints that are always kept. The older one is a fallback if the newer one is unreadable.
 MIN_CHECKPOINTS = 2
@@ -33,7 +34,7 @@ class Retention:
 class RestorePoint:
     """A checkpoint's LSN, the time of its last commit (Unix microseconds), and whether it was read in full."""
 
-    lsn: int
+    lsn: Lsn
     time_us: int
     is_proved: bool = False
 
@@ -42,7 +43,7 @@ def to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
     return [RestorePoint(checkpoint.lsn, checkpoint.time_us, checkpoint.proved) for checkpoint in checkpoints]
 
 
-def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int) -> set[int]:
+def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int) -> set[Lsn]:
     """Return the LSNs of the checkpoints to keep.
 
     The newest two and the newest proved one are always kept. So is the newest one at or before the start of the window,
@@ -66,8 +67,8 @@ def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int)
 
 
 def choose_expired(
-    lsns: Sequence[int], readable: Sequence[RestorePoint], complete: Sequence[RestorePoint], now_us: int, window_us: int
-) -> set[int]:
+    lsns: Sequence[Lsn], readable: Sequence[RestorePoint], complete: Sequence[RestorePoint], now_us: int, window_us: int
+) -> set[Lsn]:
     """Return which of the checkpoints at `lsns` have expired. The `complete` ones are readable, and lack no chunk.
 
     An incomplete checkpoint takes no other's place. An unreadable one expires once the window no longer reaches it.
@@ -110,16 +111,16 @@ def needs_empty_database(points: Sequence[RestorePoint], now_us: int, window_us:
     return all(point.time_us > now_us - window_us for point in points)
 
 
-def log_floor_lsn(segments: Sequence[tuple[int, int]], limit_bytes: int) -> int:
+def log_floor_lsn(segments: Sequence[tuple[Lsn, int]], limit_bytes: int) -> Lsn:
     """Return the lowest LSN from which the log fits in `limit_bytes`, or 0 if it all fits or there is no limit.
 
     `segments` are ascending (start LSN, bytes) pairs. The last segment is always kept.
     """
     if limit_bytes <= 0:
-        return 0
+        return ZERO_LSN
     total = 0
     for index in range(len(segments) - 1, -1, -1):
         total += segments[index][1]
         if total > limit_bytes and index < len(segments) - 1:
             return segments[index + 1][0]
-    return 0
+    return ZERO_LSN

@@ -43,12 +43,13 @@ from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.util.formats import ClusterFormats, Formats
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 __all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "OTHER_HISTORY", "Checkpoint", "CheckpointStore"]
 log = logging.getLogger(__name__)
 
 #: The LSN of a pin that retains no redo.
-CHUNKS_ONLY_LSN = 1 << 62
+CHUNKS_ONLY_LSN = Lsn(1 << 62)
 OTHER_HISTORY = "the bucket has commits that this data directory lacks (see `aurora-mysql help bucket reclaim`)"
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,62}")
 
@@ -161,7 +162,7 @@ class CheckpointStore:
         found = (self.manifests.read(CHECKPOINTS, to_manifest_name(one.lsn)) for one in self.summarize() if accept(one))
         return next(filter(None, found), None)
 
-    def find_base(self, own_lsn: int) -> Checkpoint | None:
+    def find_base(self, own_lsn: Lsn) -> Checkpoint | None:
         """Return the checkpoint at `own_lsn` if it is the newest proved one, and otherwise the newest verified one.
 
         An older manifest may be one that a zone has failed to delete, so its chunks can't be trusted.
@@ -195,48 +196,48 @@ class CheckpointStore:
         if conflict := summary.conflict or (OTHER_HISTORY if self.list_foreign() else ""):
             raise StorageError(conflict)
 
-    def newest_lsn(self) -> int:
+    def newest_lsn(self) -> Lsn:
         """Return the LSN of the newest checkpoint, judging by manifest names only, or 0 if there is none."""
         self.location.refresh()
-        return max(self.manifests.count_stores_by_lsn(), default=0)
+        return max(self.manifests.count_stores_by_lsn(), default=ZERO_LSN)
 
-    def durable_lsn(self) -> int:
+    def durable_lsn(self) -> Lsn:
         """Return the LSN of the newest checkpoint that a quorum of stores has, or 0 if there is none."""
         self.location.refresh()
         counts = self.manifests.count_stores_by_lsn()
-        return max((lsn for lsn, count in counts.items() if count >= write_quorum(self._stores)), default=0)
+        return max((lsn for lsn, count in counts.items() if count >= write_quorum(self._stores)), default=ZERO_LSN)
 
-    def oldest_lsn(self) -> int:
+    def oldest_lsn(self) -> Lsn:
         """Return the LSN above which redo is needed. It is 0 until the empty database has left the window."""
         now_us, window_us = time.time_ns() // 1000, round(self.retention.window_s * 1e6)
         points = to_points(self.select_complete(self.summarize()))
         if needs_empty_database(points, now_us, window_us) and self.shortening.read() is None:
-            return 0
+            return ZERO_LSN
         return self.oldest_checkpoint_lsn()
 
-    def oldest_checkpoint_lsn(self) -> int:
+    def oldest_checkpoint_lsn(self) -> Lsn:
         """Return the LSN above which a retained or pinned checkpoint needs redo.
 
         With fewer than two verified checkpoints there is no fallback, so the result is 0 and the whole log is kept.
         """
         return self._find_needed_lsn(lambda _: self._list_lsns()[0])
 
-    def fallback_lsn(self) -> int:
+    def fallback_lsn(self) -> Lsn:
         """Return :meth:`oldest_checkpoint_lsn` as if only the newest two verified checkpoints were retained."""
         return self._find_needed_lsn(lambda verified: verified[MIN_CHECKPOINTS - 1].lsn)
 
-    def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], int]) -> int:
+    def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], Lsn]) -> Lsn:
         with self.lock("alone"):
             self.check_history()
             verified = [one for one in self.select_complete(self.summarize()) if one.is_verified]
             if len(verified) < MIN_CHECKPOINTS:
-                return 0
+                return ZERO_LSN
             return min((choose(verified), *(pin.lsn for pin in self.list_pins())))
 
-    def _list_lsns(self) -> list[int]:
+    def _list_lsns(self) -> list[Lsn]:
         """Return the LSNs of all checkpoints in order, including those whose manifest is unreadable or lost."""
         names = self.manifests.list_all(CHECKPOINTS, require_quorum=True) | self.record.list_names(CHECKPOINTS)
-        return sorted(int(name) for name in names if name.isdigit())
+        return sorted(Lsn(name) for name in names if name.isdigit())
 
     def record_shortening(self, cause: str) -> bool:
         """Give up the history before the oldest checkpoint. Return True if that is news, and shortens the window."""
@@ -304,7 +305,7 @@ class CheckpointStore:
             raise StorageError(f"there is a snapshot {name!r} already")
 
     def add_snapshot(
-        self, name: str, base: Checkpoint, redo_chunks: Iterable[bytes], end: Callable[[], tuple[int, int]]
+        self, name: str, base: Checkpoint, redo_chunks: Iterable[bytes], end: Callable[[], tuple[Lsn, int]]
     ) -> Checkpoint:
         """Save the pinned checkpoint `base` and the archived redo that follows it as the snapshot `name`.
 
@@ -414,7 +415,7 @@ class CheckpointStore:
             self.archive.put(span, data, previous_us)
             check()
 
-    def expire_redo(self, below_lsn: int) -> None:
+    def expire_redo(self, below_lsn: Lsn) -> None:
         """Delete the archived redo below `below_lsn`. Raises StorageError."""
         if below_lsn > 1:
             with self._prevent_move():
@@ -468,7 +469,7 @@ class CheckpointStore:
     def _read_checkpoints(self) -> list[Checkpoint]:
         return list(self.manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values())
 
-    def _drop(self, lsns: Sequence[int]) -> int:
+    def _drop(self, lsns: Sequence[Lsn]) -> int:
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in lsns}
         self.manifests.drop(CHECKPOINTS, keys.__contains__)
         return len(keys)

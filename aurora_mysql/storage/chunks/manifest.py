@@ -12,6 +12,7 @@ from zlib import crc32
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, get_index, refuse_read
 from aurora_mysql.util.formats import Requirement, check_requirement, encode_requirement
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -20,6 +21,8 @@ FORMAT_VERSION = 5
 _INDEXED_FORMAT_VERSION = 4
 #: Manifests without index chunks are still written with these versions.
 _PLAIN_FORMAT_VERSION, _ENCRYPTED_FORMAT_VERSION = 2, 3
+#: A checkpoint replaces this `base_lsn` with its own LSN.
+_UNSET_LSN = Lsn(-1)
 
 
 class _Envelope(TypedDict):
@@ -53,13 +56,13 @@ class Checkpoint:
         formats: the formats that its reader must support, stored as a `Requirement`.
     """
 
-    lsn: int
+    lsn: Lsn
     size_bytes: int
     created_us: int
     cluster_id: str
     chunks: Sequence[str]
     time_us: int = 0
-    base_lsn: int = -1
+    base_lsn: Lsn = _UNSET_LSN
     redo: tuple[str, ...] = field(default=())
     redo_bytes: int = 0
     name: str = ""

@@ -14,6 +14,7 @@ from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.storage.quorum.membership import Membership
+from aurora_mysql.util.lsn import Lsn
 
 FORMAT_VERSION = 1
 #: The version of an epoch history that includes a membership.
@@ -79,8 +80,8 @@ class SegmentHeader:
     """
 
     writer_epoch: int
-    start_lsn: int
-    previous_start: int
+    start_lsn: Lsn
+    previous_start: Lsn
     seed: int
     ahead: bool = False
 
@@ -108,14 +109,14 @@ class BatchHeader:
     """Describes one fdatasync: `count` records of `epoch` from `first_lsn` on, and the VDL at that time."""
 
     epoch: int
-    first_lsn: int
+    first_lsn: Lsn
     count: int
     body_bytes: int
-    vdl: int
+    vdl: Lsn
     body_crc: int
 
     @property
-    def last_lsn(self) -> int:
+    def last_lsn(self) -> Lsn:
         return self.first_lsn + self.count - 1
 
     def encode(self, seed: int) -> bytes:
@@ -136,7 +137,7 @@ class BatchHeader:
         return cls(epoch, first, count, size, vdl, body_crc)
 
 
-def encode_header_fields(epoch: int, first_lsn: int, count: int, body_bytes: int, vdl: int, body_crc: int) -> bytes:
+def encode_header_fields(epoch: int, first_lsn: Lsn, count: int, body_bytes: int, vdl: Lsn, body_crc: int) -> bytes:
     """Encode the part of a batch header that is the same in every segment."""
     sizes = (epoch, first_lsn, count, body_bytes, vdl, first_lsn - 1, body_crc)
     return _BATCH.pack(BATCH_MAGIC, FORMAT_VERSION, 0, *sizes, 0)[:-4]
@@ -167,15 +168,16 @@ def decode_body(header: BatchHeader, body: bytes) -> Iterator[Record]:
         lsn += 1
 
 
-def find_last_cpl(header: BatchHeader, body: bytes, last_lsn: int) -> int:
+def find_last_cpl(header: BatchHeader, body: bytes, last_lsn: Lsn) -> Lsn:
     """Return a verified batch's last completion point up to `last_lsn`, or 0. This is much faster than decoding it."""
-    offset = cpl = 0
+    offset = 0
+    cpl = 0
     for lsn in range(header.first_lsn, last_lsn + 1):
         size, flags = _RECORD.unpack_from(body, offset)
         offset += _RECORD.size + size
         if flags & CPL_FLAG:
             cpl = lsn
-    return cpl
+    return Lsn(cpl)
 
 
 def encode_history(history: EpochHistory) -> bytes:
@@ -202,18 +204,18 @@ def decode_history(data: bytes) -> EpochHistory:
     return EpochHistory(entries, Membership.from_json(json.loads(data[_HISTORY.size + count * _ENTRY.size : -4])))
 
 
-def encode_start(lsn: int) -> bytes:
+def encode_start(lsn: Lsn) -> bytes:
     body = _START.pack(b"AST1", FORMAT_VERSION, 0, lsn)
     return body + _CRC.pack(crc32(body))
 
 
-def decode_start(data: bytes) -> int:
+def decode_start(data: bytes) -> Lsn:
     """Raises CorruptRecordError on a bad checksum, VolumeFormatError on a newer format."""
     if len(data) != _START.size + 4 or data[:4] != b"AST1" or _CRC.unpack(data[-4:])[0] != crc32(data[:-4]):
         raise CorruptRecordError("start of the log fails its checksum")
     _, version, _, lsn = _START.unpack_from(data)
     check_version(version)
-    return int(lsn)
+    return Lsn(lsn)
 
 
 def encode_identity(cluster_id: str, copy: int, az: str) -> bytes:

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from zlib import crc32
 
 from aurora_mysql.storage.copies.format import BATCH_HEADER_BYTES, add_header_crc, check_version
+from aurora_mysql.util.lsn import Lsn
 
 _VERSION = 1
 _MAGIC = b"AJE1"
@@ -47,13 +48,13 @@ class JournalName:
         return None if match is None else cls(int(match[1]), int(match[2], 16))
 
 
-def decode_extents(journal: bytes, seed: int, copy: int) -> dict[tuple[int, int], Extents]:
+def decode_extents(journal: bytes, seed: int, copy: int) -> dict[tuple[Lsn, int], Extents]:
     """Return what a journal holds for `copy`, by the segment's (start LSN, seed). Adjacent batches are joined.
 
     Raises:
         VolumeFormatError: a newer release wrote the journal.
     """
-    segments: dict[tuple[int, int], Extents] = {}
+    segments: dict[tuple[Lsn, int], Extents] = {}
     middle = len(journal) // 2
     extent, continues_at = bytearray(), (0, 0, 0)
     for begin, end in ((0, middle), (middle, len(journal))):

@@ -30,6 +30,7 @@ from aurora_mysql.storage.copies.segment_allocator import MIN_SEGMENT_BYTES, Seg
 from aurora_mysql.storage.io.disk import LOCAL_DISK, NO_SPACE, Disk, File, read_file, write_all, write_atomically
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record, cached_path
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 
 _LOCK_WAIT_S = 1.0
 _PROBE = bytes(4096)
@@ -205,7 +206,7 @@ class LocalCopy:
         except OSError:
             return 0, None  # the copy's state reports the failure
 
-    def segment_sizes(self, history: EpochHistory | None = None) -> list[tuple[int, int]]:
+    def segment_sizes(self, history: EpochHistory | None = None) -> list[tuple[Lsn, int]]:
         """Return (start LSN, bytes) for each segment that :meth:`segments` lists."""
         sizes = []
         for name in self.segments(history):
@@ -213,7 +214,7 @@ class LocalCopy:
                 sizes.append((name.start_lsn, self.disk.size(cached_path(self.path, name.file_name()))))
         return sizes
 
-    def scan_extent(self, history: EpochHistory) -> tuple[int, int, bool]:
+    def scan_extent(self, history: EpochHistory) -> tuple[Lsn, Lsn, bool]:
         """Return how far this copy's log reaches under `history`, as (SCL, last CPL, is damaged).
 
         Segments overlap after a change of writers: a segment with a higher start LSN may be short or empty, while the
@@ -229,10 +230,10 @@ class LocalCopy:
         if not names:
             # A log need not start at 1. A writer creates a segment before it opens an epoch, so a copy that has
             # an epoch but no segment is damaged.
-            return history.entries[0][1] - 1, 0, self.read_history().epoch > 0 and not self.segments()
+            return history.entries[0][1] - 1, ZERO_LSN, self.read_history().epoch > 0 and not self.segments()
         damaged = self._is_chain_broken(names)
-        scl: int | None = None
-        last_cpl = implied_lsn = 0
+        scl: Lsn | None = None
+        last_cpl = implied_lsn = ZERO_LSN
         for name in reversed(names):
             try:
                 end, cpl, tail_damaged, ahead = self._scan(name, history)
@@ -251,7 +252,7 @@ class LocalCopy:
             scl = names[0].start_lsn - 1
         return scl, last_cpl, damaged or scl < implied_lsn
 
-    def recorded_vdl(self, history: EpochHistory) -> int:
+    def recorded_vdl(self, history: EpochHistory) -> Lsn:
         """Return the VDL recorded in the last batch, or 0 if there is no batch."""
         names, journals = self._list_files(history)
         replay_journals(self, journals, sync=False)
@@ -259,14 +260,16 @@ class LocalCopy:
             with contextlib.suppress(CorruptRecordError), self._open_segment(name) as segment:
                 if (header := segment.last_header()) is not None:
                     return header.vdl
-        return 0
+        return ZERO_LSN
 
-    def _scan(self, name: SegmentName, history: EpochHistory) -> tuple[int, int, bool, bool]:
+    def _scan(self, name: SegmentName, history: EpochHistory) -> tuple[Lsn, Lsn, bool, bool]:
         """Return a segment's (last valid LSN, last CPL, is damaged after its batches, was created in advance)."""
         with self._open_segment(name) as segment:
             segment.sync_and_drop_cache()
             ahead = segment.header.ahead
-            scl, last_cpl, used = name.start_lsn - 1, 0, SEGMENT_HEADER_BYTES
+            scl = name.start_lsn - 1
+            last_cpl = ZERO_LSN
+            used = SEGMENT_HEADER_BYTES
             for header, body, offset in segment.batches():
                 used = offset + BATCH_HEADER_BYTES + header.body_bytes
                 if header.first_lsn != scl + 1:
@@ -298,7 +301,7 @@ class LocalCopy:
             name = by_start.get(before)
         return False
 
-    def scrub(self, history: EpochHistory, first_lsn: int, last_lsn: int) -> Iterator[int]:
+    def scrub(self, history: EpochHistory, first_lsn: Lsn, last_lsn: Lsn) -> Iterator[int]:
         """Verify the records first_lsn..last_lsn on disk, and yield the size of each batch checked.
 
         The copy must have acknowledged `last_lsn`. The caller limits the rate.
@@ -334,7 +337,7 @@ class LocalCopy:
         if next_lsn <= last_lsn:
             raise CorruptRecordError(f"copy {self.id} has lost record {next_lsn}")
 
-    def read(self, history: EpochHistory, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def read(self, history: EpochHistory, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         """Yield the records from_lsn..to_lsn in order, up to the first gap."""
         names, journals = self._list_files(history)
         for record in self._read_segments(names, history, from_lsn, to_lsn):
@@ -345,7 +348,7 @@ class LocalCopy:
             yield from self._read_segments(names, history, from_lsn, to_lsn)
 
     def _read_segments(
-        self, names: list[SegmentName], history: EpochHistory, from_lsn: int, to_lsn: int
+        self, names: list[SegmentName], history: EpochHistory, from_lsn: Lsn, to_lsn: Lsn
     ) -> Iterator[Record]:
         next_lsn, progress = from_lsn, True
         while next_lsn <= to_lsn and progress:
@@ -365,14 +368,14 @@ class LocalCopy:
                         next_lsn, progress = next_lsn + 1, True
                 break
 
-    def truncation_lsn(self) -> int:
+    def truncation_lsn(self) -> Lsn:
         """Return the volume's truncation point, below which no copy needs records, or 0 if it is unknown."""
         try:
             return decode_start(read_file(self.disk, cached_path(self.path, "start")))
         except (FileNotFoundError, CorruptRecordError):
-            return 0
+            return ZERO_LSN
 
-    def remove_below(self, lsn: int, history: EpochHistory) -> None:
+    def remove_below(self, lsn: Lsn, history: EpochHistory) -> None:
         """Delete the segments that lie entirely below `lsn`, except the last one that has a batch."""
         if lsn > self.truncation_lsn():
             try:
@@ -382,16 +385,16 @@ class LocalCopy:
                     raise  # on a full disk it is enough that other copies record the LSN
         self._drop_below(lsn, history)
 
-    def tail_start_lsn(self) -> int:
+    def tail_start_lsn(self) -> Lsn:
         """Return the LSN below which this tail copy has dropped records that others keep, or 0 for a full copy."""
         if not self.disk.exists(cached_path(self.path, "tail")):
-            return 0
+            return ZERO_LSN
         try:
             return decode_start(read_file(self.disk, cached_path(self.path, "tail")))
         except (FileNotFoundError, CorruptRecordError):
-            return 0
+            return ZERO_LSN
 
-    def trim_to_tail(self, lsn: int, history: EpochHistory) -> None:
+    def trim_to_tail(self, lsn: Lsn, history: EpochHistory) -> None:
         """Delete segments like :meth:`remove_below`, but record that other copies still keep them."""
         try:
             if lsn > self.tail_start_lsn():
@@ -403,10 +406,10 @@ class LocalCopy:
             self._drop_below(lsn, history)  # frees space for the marker, without which the copy would be refilled
             self.record_tail_start(lsn)
 
-    def record_tail_start(self, lsn: int) -> None:
+    def record_tail_start(self, lsn: Lsn) -> None:
         write_atomically(self.disk, cached_path(self.path, "tail"), encode_start(lsn))
 
-    def _drop_below(self, lsn: int, history: EpochHistory) -> None:
+    def _drop_below(self, lsn: Lsn, history: EpochHistory) -> None:
         names = self.segments(history)
         while names and names[0].start_lsn <= lsn and self._is_empty(names[-1]):
             del names[-1]
@@ -423,7 +426,7 @@ class LocalCopy:
         with self._open_segment(name) as segment:
             return segment.is_empty()
 
-    def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence) -> None:
+    def remove_void(self, history: EpochHistory, above_lsn: Lsn, fence: Fence) -> None:
         """Delete void segments, earlier writers' segments that start above `above_lsn`, journals and temporary files.
 
         One segment always stays, because a copy without any counts as damaged. The caller must hold `fence`.
@@ -456,13 +459,14 @@ class LocalCopy:
             self.disk.remove(cached_path(self.path, name.file_name()))
 
     def start_next_segment(
-        self, epoch: int, history: EpochHistory, start_lsn: int, min_bytes: int, default_bytes: int
+        self, epoch: int, history: EpochHistory, start_lsn: Lsn, min_bytes: int, default_bytes: int
     ) -> tuple[File, int, int]:
         """Create the next segment, and return the open file, its seed and its size.
 
         The size is `default_bytes`, or less on a full disk, and at least `min_bytes`.
         """
-        previous = max((name.start_lsn for name in self.segments(history) if name.start_lsn < start_lsn), default=0)
+        earlier_starts = (name.start_lsn for name in self.segments(history) if name.start_lsn < start_lsn)
+        previous = max(earlier_starts, default=ZERO_LSN)
         size = max(self.allocator.choose_segment_size(default_bytes), min_bytes)
         fallback_size = max(MIN_SEGMENT_BYTES, min_bytes)
         try:
@@ -486,7 +490,7 @@ def _is_history(name: str) -> bool:
     return name.startswith("epochs-") and name[7:].isdigit()
 
 
-def _read_valid_records(segment: SegmentFile, history: EpochHistory, next_lsn: int, to_lsn: int) -> Iterator[Record]:
+def _read_valid_records(segment: SegmentFile, history: EpochHistory, next_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
     for header, body, _ in segment.batches(next_lsn):
         if header.first_lsn > next_lsn:
             return
@@ -500,7 +504,12 @@ def _read_valid_records(segment: SegmentFile, history: EpochHistory, next_lsn: i
 
 
 def create_volume(
-    data_dir: Path | str, layout: list[CopyLayout], cluster_id: str, *, first_lsn: int = 1, disk: Disk = LOCAL_DISK
+    data_dir: Path | str,
+    layout: list[CopyLayout],
+    cluster_id: str,
+    *,
+    first_lsn: Lsn = FIRST_LSN,
+    disk: Disk = LOCAL_DISK,
 ) -> None:
     """Format six empty copies of a log that starts at `first_lsn`. Earlier changes are in a checkpoint.
 

@@ -19,17 +19,18 @@ from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.io.disk import File
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.layout import cached_path
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 from aurora_mysql.util.threads import NoThreadError
 
 log = logging.getLogger(__name__)
 
 #: Higher than any LSN.
-NO_LSN = 1 << 63
+NO_LSN = Lsn(1 << 63)
 #: The fraction of a segment's remaining space to plan for. The margin allows for larger records.
 _USED_SHARE = 0.75
 
 
-def estimate_next_start(start_lsn: int, last_lsn: int, used_bytes: int, remaining_bytes: int) -> int:
+def estimate_next_start(start_lsn: Lsn, last_lsn: Lsn, used_bytes: int, remaining_bytes: int) -> Lsn:
     """Estimate the next segment's start LSN, given that start_lsn..last_lsn took `used_bytes`."""
     records = last_lsn + 1 - start_lsn
     return last_lsn + 1 + int(records * remaining_bytes / max(1, used_bytes) * _USED_SHARE)
@@ -65,7 +66,7 @@ class SegmentPreallocator:
         with contextlib.suppress(NoThreadError):  # the copy's thread will create the segment itself
             self._runtime.spawn(lambda: self._run(segment), f"volume-segment-{self._copy.id}")
 
-    def take(self, start_lsn: int, min_bytes: int) -> PendingSegment | None:
+    def take(self, start_lsn: Lsn, min_bytes: int) -> PendingSegment | None:
         """Return the segment if it is ready, starts at `start_lsn` and holds `min_bytes`. Otherwise discard it."""
         segment, self._pending, self.start_lsn = self._pending, None, NO_LSN
         if segment is None:
@@ -81,7 +82,7 @@ class SegmentPreallocator:
         return None
 
     def drop(self) -> None:
-        self.take(0, NO_LSN)
+        self.take(ZERO_LSN, NO_LSN)
 
     def _remove(self, name: SegmentName) -> None:
         try:

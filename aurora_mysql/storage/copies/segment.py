@@ -17,6 +17,7 @@ from aurora_mysql.storage.copies.format import (
 )
 from aurora_mysql.storage.io.disk import LOCAL_DISK, Disk
 from aurora_mysql.storage.quorum.epochs import EpochHistory
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 _CHUNK = 1 << 20
 
@@ -25,7 +26,7 @@ _CHUNK = 1 << 20
 class SegmentName:
     """The name `seg-<writer epoch>-<start lsn>.redo`. Names sort by start LSN, then by epoch."""
 
-    start_lsn: int
+    start_lsn: Lsn
     writer_epoch: int
 
     def file_name(self) -> str:
@@ -42,7 +43,7 @@ def _parse_name(name: str) -> SegmentName | None:
     if not (name.startswith("seg-") and name.endswith(".redo")):
         return None
     epoch, _, start = name[4:-5].partition("-")
-    return SegmentName(int(start), int(epoch)) if epoch.isdigit() and start.isdigit() else None
+    return SegmentName(Lsn(start), int(epoch)) if epoch.isdigit() and start.isdigit() else None
 
 
 class SegmentFile:
@@ -74,7 +75,7 @@ class SegmentFile:
         self._ranges = None
         self._data_ranges(0)
 
-    def batches(self, from_lsn: int = 0, *, bodies: bool = True) -> Iterator[tuple[BatchHeader, bytes, int]]:
+    def batches(self, from_lsn: Lsn = ZERO_LSN, *, bodies: bool = True) -> Iterator[tuple[BatchHeader, bytes, int]]:
         """Yield (header, body, offset) for each valid batch that reaches `from_lsn`; `bodies=False` skips bodies.
 
         Stop at the first invalid batch. `is_damaged_after` shows whether that is the end of the log.

@@ -11,6 +11,7 @@ from aurora_mysql.storage.copies.format import (
 from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.io.disk import Disk, File, write_all
 from aurora_mysql.storage.quorum.layout import cached_path
+from aurora_mysql.util.lsn import Lsn
 
 #: The segment size on a disk that is nearly full.
 MIN_SEGMENT_BYTES = 1 << 20
@@ -31,7 +32,7 @@ class SegmentAllocator:
             size //= 2
         return size
 
-    def new_segment(self, writer_epoch: int, start_lsn: int, previous_start: int, size: int) -> tuple[File, int]:
+    def new_segment(self, writer_epoch: int, start_lsn: Lsn, previous_start: Lsn, size: int) -> tuple[File, int]:
         """Durably create a preallocated segment. Return the open file, which the caller closes, and its seed."""
         header = SegmentHeader(writer_epoch, start_lsn, previous_start, self.new_seed())
         file, temporary = self.create_temp_segment(header, size)

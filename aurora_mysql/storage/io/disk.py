@@ -18,6 +18,7 @@ from typing import Literal, Protocol
 
 from aurora_mysql.core._native import LogFile, VolumeLog
 from aurora_mysql.util import durable_files, path_checks
+from aurora_mysql.util.lsn import Lsn
 
 OpenMode = Literal["read", "write", "create", "replace"]
 #: The errors of a full disk.
@@ -98,7 +99,7 @@ class Disk(Protocol):
         """Return the inode number, which changes if the file at `path` is replaced."""
         ...
 
-    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:
+    def create_log(self, epoch: int, recovered_lsn: Lsn, fence: bytes, options: object, key: object) -> VolumeLog:
         """Return a log that writes the files which this disk shares."""
         ...
 
@@ -241,7 +242,7 @@ class LocalDisk:
     def identity(self, path: Path) -> int:
         return path.stat().st_ino
 
-    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:
+    def create_log(self, epoch: int, recovered_lsn: Lsn, fence: bytes, options: object, key: object) -> VolumeLog:
         return VolumeLog(epoch, recovered_lsn, fence, options, key)
 
     def has_simulated_fault(self, directory: Path) -> bool:

@@ -13,6 +13,7 @@ from weakref import WeakMethod
 
 from aurora_mysql.core._native import LogFile, VolumeLog
 from aurora_mysql.storage.io.disk import Disk, File, OpenMode, Watch
+from aurora_mysql.util.lsn import Lsn
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +176,7 @@ class FaultyDisk:
         self._injector.inject(str(path), is_cached=True)
         return self._disk.identity(path)
 
-    def create_log(self, epoch: int, recovered_lsn: int, fence: bytes, options: object, key: object) -> VolumeLog:
+    def create_log(self, epoch: int, recovered_lsn: Lsn, fence: bytes, options: object, key: object) -> VolumeLog:
         return self._disk.create_log(epoch, recovered_lsn, fence, options, key)
 
     def has_simulated_fault(self, directory: Path) -> bool:

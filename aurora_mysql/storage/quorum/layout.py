@@ -10,6 +10,7 @@ from typing import Literal
 
 from aurora_mysql.storage.quorum.copy_health import SlowCopyPolicy
 from aurora_mysql.storage.quorum.volume_size import VolumeLimits, VolumeSize
+from aurora_mysql.util.lsn import Lsn
 
 CopyState = Literal["ok", "behind", "repairing", "missing", "full", "corrupt", "slow"]
 
@@ -47,7 +48,7 @@ def default_layout(data_dir: Path | str) -> list[CopyLayout]:
 class Record:
     """One redo record. `payload` is opaque to storage. `cpl` (consistency point) marks a commit's last record."""
 
-    lsn: int
+    lsn: Lsn
     epoch: int
     cpl: bool
     payload: bytes
@@ -111,7 +112,7 @@ class CopyStatus:
     id: int
     az: str
     path: Path
-    scl: int
+    scl: Lsn
     state: CopyState
     bytes: int
     filled_percent: float = 100.0
@@ -139,7 +140,7 @@ class VolumeStatus:
     the membership's version, and `change` describes a change in progress.
     """
 
-    vdl: int
+    vdl: Lsn
     epoch: int
     size_bytes: int
     writable: bool
@@ -150,5 +151,5 @@ class VolumeStatus:
     usage: VolumeSize = field(default_factory=VolumeSize)
 
 
-OnVdl = Callable[[int], None]
+OnVdl = Callable[[Lsn], None]
 OnState = Callable[[VolumeState], None]

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
+
 
 class CopyPosition(NamedTuple):
     """The progress of one live copy: its SCL, and the bytes that its machine has received (0 for a local copy).
@@ -12,7 +14,7 @@ class CopyPosition(NamedTuple):
     A batch has megabytes and can take longer than the commit timeout on a slow link, so the SCL alone is too coarse.
     """
 
-    scl: int
+    scl: Lsn
     delivered_bytes: int
 
 
@@ -20,14 +22,14 @@ class QuorumProgress:
     """Compares the copies' positions with those at the last progress."""
 
     def __init__(self) -> None:
-        self._complete_lsn = 0
+        self._complete_lsn = ZERO_LSN
         self._positions: Mapping[int, CopyPosition] = {}
 
     def has_advanced(
         self,
         positions: Mapping[int, CopyPosition],
         *,
-        complete_lsn: int,
+        complete_lsn: Lsn,
         can_write: Callable[[Collection[int]], bool],
     ) -> bool:
         """Return whether a write quorum has advanced since this method last returned True.

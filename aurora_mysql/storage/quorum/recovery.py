@@ -26,6 +26,7 @@ from dataclasses import dataclass
 from aurora_mysql.errors import QuorumLostError
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
+from aurora_mysql.util.lsn import Lsn
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,15 +43,15 @@ class CopyExtent:
     """The gap-free LSN and the last CPL of one trusted copy, read under the authoritative history."""
 
     id: int
-    scl: int
-    last_cpl: int
+    scl: Lsn
+    last_cpl: Lsn
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryDecision:
     """The result of recovery: records up to `vdl` are durable, later ones void. The copies `behind` need repair."""
 
-    vdl: int
+    vdl: Lsn
     history: EpochHistory
     behind: tuple[int, ...]
 

@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from aurora_mysql.storage.quorum.membership import Membership
+from aurora_mysql.util.lsn import Lsn
 
 
 def tail_copies(membership: Membership) -> frozenset[int]:
@@ -26,7 +27,7 @@ def tail_copies(membership: Membership) -> frozenset[int]:
     return frozenset(copies[-1] for copies in zones.values() if len(copies) > 1)
 
 
-def trimmable_copies(membership: Membership, start_lsns: Mapping[int, int], truncation_lsn: int) -> frozenset[int]:
+def trimmable_copies(membership: Membership, start_lsns: Mapping[int, Lsn], truncation_lsn: Lsn) -> frozenset[int]:
     """Return the copies that may drop checkpointed redo above `truncation_lsn`.
 
     Args:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from aurora_mysql.util.lsn import Lsn
+
 
 @dataclass(frozen=True, slots=True)
 class VolumeLimits:
@@ -71,7 +73,7 @@ class SizeMeter:
         return VolumeSize(used, self._data_bytes, left, self._capacity_bytes, groups, limits.group_bytes)
 
 
-def redo_bytes_above(segments: Sequence[tuple[int, int]], lsn: int) -> int:
+def redo_bytes_above(segments: Sequence[tuple[Lsn, int]], lsn: Lsn) -> int:
     """Return the total size of the segments, ascending (start LSN, bytes), that may reach above `lsn`."""
     ends = [start for start, _ in segments[1:]] + [lsn + 2]
     return sum(size for (_, size), end in zip(segments, ends, strict=False) if end > lsn + 1)

@@ -13,6 +13,7 @@ from aurora_mysql.storage.copies.format import BATCH_HEADER_BYTES, FENCE_BYTES, 
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.copies.segment import SegmentName
 from aurora_mysql.storage.quorum.epochs import EpochHistory
+from aurora_mysql.util.lsn import Lsn
 
 
 class NewSegment(NamedTuple):
@@ -38,7 +39,7 @@ class CopyAppender:
         copy: LocalCopy,
         fence: Fence,
         history: EpochHistory,
-        start_lsn: int,
+        start_lsn: Lsn,
         segment_bytes: int,
         lock: AbstractContextManager[object],
     ) -> None:
@@ -51,7 +52,7 @@ class CopyAppender:
         self._failure: OSError | StorageError | None = None
         self.native = OpenCopy(copy.id, fence.encoded, start_lsn, self._create_segment(start_lsn, 0))
 
-    def append(self, first_lsn: int, last_lsn: int, header: bytes, body: bytes) -> int:
+    def append(self, first_lsn: Lsn, last_lsn: Lsn, header: bytes, body: bytes) -> int:
         """Return the free bytes in the segment. Raises StorageError for a gap, and like :meth:`check`."""
         self.make_room(len(body))
         with self._attempt():
@@ -93,7 +94,7 @@ class CopyAppender:
                 check_fence(self.copy, self.fence)  # the core doesn't interpret a fence that has changed
                 raise
 
-    def _create_segment(self, start_lsn: int, batch_bytes: int) -> NewSegment:
+    def _create_segment(self, start_lsn: Lsn, batch_bytes: int) -> NewSegment:
         copy = self.copy
         sizes = SEGMENT_HEADER_BYTES + batch_bytes, self._segment_bytes
         file, seed, size_bytes = copy.start_next_segment(self.fence.epoch, self._history, start_lsn, *sizes)

@@ -25,6 +25,7 @@ from aurora_mysql.storage.quorum.layout import CopyLayout, cached_path
 from aurora_mysql.storage.remote.copy_appender import CopyAppender
 from aurora_mysql.storage.remote.lease_record import LEASE_S, MAX_LEASE_S, LeaseRecord
 from aurora_mysql.storage.remote.methods import CopyAddress, CopyRpc, RecordFields, StreamAddress
+from aurora_mysql.util.lsn import Lsn
 
 #: Limits of one response: bytes for `read`, batches for `scrub`.
 _PAGE_BYTES, _SCRUB_STEPS = 4 << 20, 64
@@ -178,14 +179,14 @@ class _Appends(NamedTuple):
     copy: LocalCopy
     client: bytes
 
-    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> StreamAddress:
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: Lsn, segment_bytes: int) -> StreamAddress:
         check_fence(self.copy, fence)  # an earlier writer must not replace the current writer's appender
         self.served.close()
         self.served.appender = CopyAppender(self.copy, fence, history, start_lsn, segment_bytes, self.served.lock)
         self.served.owner = self.client
         return self.served.appender.handle, self.copy.disk.device(self.copy.path)
 
-    def append(self, fence: Fence, first_lsn: int, last_lsn: int, header: bytes, body: bytes) -> int:
+    def append(self, fence: Fence, first_lsn: Lsn, last_lsn: Lsn, header: bytes, body: bytes) -> int:
         return self.served.get_appender(fence).append(first_lsn, last_lsn, header, body)
 
     def check_end(self, fence: Fence) -> None:
@@ -208,13 +209,13 @@ def _format(copy: LocalCopy, cluster_id: str, history: EpochHistory, fence: Fenc
 
 
 def _continue_scrub(
-    scrubs: dict[str, Iterator[int]], path: str, copy: LocalCopy, history: EpochHistory, first_lsn: int, last_lsn: int
+    scrubs: dict[str, Iterator[int]], path: str, copy: LocalCopy, history: EpochHistory, first_lsn: Lsn, last_lsn: Lsn
 ) -> list[int]:
     """Take the next steps of the scrub of `path`, which the connection's first request starts."""
     return list(itertools.islice(scrubs.setdefault(path, copy.scrub(history, first_lsn, last_lsn)), _SCRUB_STEPS))
 
 
-def _read_page(copy: LocalCopy, history: EpochHistory, from_lsn: int, to_lsn: int) -> list[RecordFields]:
+def _read_page(copy: LocalCopy, history: EpochHistory, from_lsn: Lsn, to_lsn: Lsn) -> list[RecordFields]:
     """Return the first page of the range. An error after the first record is left for the next request."""
     page, size = [], 0
     try:

@@ -20,6 +20,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record
 from aurora_mysql.storage.remote.methods import Call, CopyRpc, R, StreamAddress, address_copy
 from aurora_mysql.storage.remote.wire import Connection, Link, UnreachableError, call_remote
+from aurora_mysql.util.lsn import Lsn
 
 
 class RemoteCopy:
@@ -94,48 +95,48 @@ class RemoteCopy:
             return 0, None  # the copy's state reports the failure
         return used_bytes, free_bytes
 
-    def segment_sizes(self, history: EpochHistory | None = None) -> list[tuple[int, int]]:
+    def segment_sizes(self, history: EpochHistory | None = None) -> list[tuple[Lsn, int]]:
         return list(self._call(CopyRpc.segment_sizes(history)))
 
-    def scan_extent(self, history: EpochHistory) -> tuple[int, int, bool]:
+    def scan_extent(self, history: EpochHistory) -> tuple[Lsn, Lsn, bool]:
         return self._call(CopyRpc.extent(history))
 
-    def recorded_vdl(self, history: EpochHistory) -> int:
+    def recorded_vdl(self, history: EpochHistory) -> Lsn:
         return self._call(CopyRpc.named_vdl(history))
 
-    def scrub(self, history: EpochHistory, first_lsn: int, last_lsn: int) -> Iterator[int]:
+    def scrub(self, history: EpochHistory, first_lsn: Lsn, last_lsn: Lsn) -> Iterator[int]:
         """Verify the records on the copy's own machine, and yield the sizes checked."""
         with contextlib.closing(self.link.connect()) as line:
             while steps := self._call(CopyRpc.scrub(history, first_lsn, last_lsn), on=line):
                 yield from steps
 
-    def read(self, history: EpochHistory, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def read(self, history: EpochHistory, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         while from_lsn <= to_lsn and (page := self._call(CopyRpc.read(history, from_lsn, to_lsn))):
             yield from (Record(*fields) for fields in page)
             from_lsn = page[-1][0] + 1
 
-    def truncation_lsn(self) -> int:
+    def truncation_lsn(self) -> Lsn:
         return self._call(CopyRpc.needed_from())
 
-    def remove_below(self, lsn: int, history: EpochHistory) -> None:
+    def remove_below(self, lsn: Lsn, history: EpochHistory) -> None:
         self._call(CopyRpc.remove_below(lsn, history))
 
-    def tail_start_lsn(self) -> int:
+    def tail_start_lsn(self) -> Lsn:
         return self._call(CopyRpc.shortened_to())
 
-    def trim_to_tail(self, lsn: int, history: EpochHistory) -> None:
+    def trim_to_tail(self, lsn: Lsn, history: EpochHistory) -> None:
         self._call(CopyRpc.shorten(lsn, history))
 
-    def record_tail_start(self, lsn: int) -> None:
+    def record_tail_start(self, lsn: Lsn) -> None:
         self._call(CopyRpc.note_shortened(lsn))
 
-    def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence) -> None:
+    def remove_void(self, history: EpochHistory, above_lsn: Lsn, fence: Fence) -> None:
         self._call(CopyRpc.remove_void(history, above_lsn, fence))
 
     def probe(self) -> None:
         self._call(CopyRpc.probe())
 
-    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> StreamAddress | None:
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: Lsn, segment_bytes: int) -> StreamAddress | None:
         """Start a new segment for appends from `start_lsn` on. Return None if the service has no append streams."""
         return self._call(CopyRpc.begin(fence, history, start_lsn, segment_bytes))
 

@@ -24,6 +24,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyState, VolumeOptions
 from aurora_mysql.storage.remote.remote_copy import RemoteCopy
 from aurora_mysql.storage.volume.peers import LastCopyError, Peers
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 _FILL_BYTES = 1 << 20
@@ -56,15 +57,15 @@ class CopyOwner(Protocol):
     @property
     def disk(self) -> Disk: ...
     @property
-    def vdl(self) -> int: ...
+    def vdl(self) -> Lsn: ...
     @property
-    def target_lsn(self) -> int: ...
+    def target_lsn(self) -> Lsn: ...
     @property
     def history(self) -> EpochHistory: ...
     @property
     def peers(self) -> Peers: ...
     def on_history_stored(self, writer: MemberWriter) -> None: ...
-    def join(self, writer: MemberWriter, scl: int) -> bool: ...
+    def join(self, writer: MemberWriter, scl: Lsn) -> bool: ...
 
 
 C = TypeVar("C", LocalCopy, RemoteCopy)
@@ -84,7 +85,7 @@ class CopyWriter(ABC, Generic[C]):
         options: VolumeOptions,
         owner: CopyOwner,
         runtime: Runtime,
-        read_scl: int | None = None,
+        read_scl: Lsn | None = None,
     ) -> None:
         """`read_scl` is the copy's SCL, if recovery has scanned it after raising this writer's fence."""
         self.copy: C = copy
@@ -109,12 +110,12 @@ class CopyWriter(ABC, Generic[C]):
         self._worker: Worker | None = None
 
     @property
-    def scl(self) -> int:
+    def scl(self) -> Lsn:
         """The LSN up to which the copy is durable and verified."""
         return self._log.get_progress(self.id).scl
 
     @scl.setter
-    def scl(self, lsn: int) -> None:
+    def scl(self, lsn: Lsn) -> None:
         self._log.set_scl(self.id, lsn)
 
     def start(self) -> None:
@@ -273,7 +274,7 @@ class CopyWriter(ABC, Generic[C]):
         """Write, sync, and verify the fence."""
 
     @abstractmethod
-    def _ensure_segment(self, start_lsn: int) -> None:
+    def _ensure_segment(self, start_lsn: Lsn) -> None:
         """Start a segment unless one is open."""
 
     @abstractmethod
@@ -400,7 +401,7 @@ class CopyWriter(ABC, Generic[C]):
             self._kept_reason = str(error)
             raise
 
-    def _fill(self, scl: int) -> int:
+    def _fill(self, scl: Lsn) -> Lsn:
         """Append the records scl+1..VDL from the peers, and return the LSN reached."""
         target, vdl = self._owner.target_lsn, self._owner.vdl
         run: list[tuple[bytes, bool]] = []

@@ -23,6 +23,7 @@ from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.layout import VolumeOptions, cached_path
 from aurora_mysql.storage.volume.copy_writer import CopyOwner, CopyWriter
 from aurora_mysql.storage.volume.journal_link import DiskGroup, JournalLink
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -35,11 +36,11 @@ class OpenSegment(NamedTuple):
 
     file: LogFile
     fence: LogFile
-    start_lsn: int
+    start_lsn: Lsn
     seed: int
     offset: int
     free_bytes: int
-    below_lsn: int
+    below_lsn: Lsn
     wake_offset: int
     verified_s: float
 
@@ -56,7 +57,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         owner: CopyOwner,
         runtime: Runtime,
         disk_groups: dict[int, DiskGroup],
-        read_scl: int | None = None,
+        read_scl: Lsn | None = None,
     ) -> None:
         super().__init__(copy, cluster_id, fence, options, owner, runtime, read_scl)
         self._link = JournalLink(copy, self.wake, disk_groups, owner, options, runtime)
@@ -66,7 +67,9 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         self._segment_inode = 0
         self._verified_s = 0.0
         self._path = copy.path
-        self._size = self._seed = self._start_lsn = 0
+        self._size = 0
+        self._seed = 0
+        self._start_lsn = ZERO_LSN
         self._preallocator = SegmentPreallocator(copy, fence, runtime)
         self._preallocate_at = 0  # the offset at which the next segment is requested
 
@@ -139,11 +142,11 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             raise MissingCopyError(f"copy {self.id} was replaced while it was written")
         self._verified_s = began_s
 
-    def _ensure_segment(self, start_lsn: int) -> None:
+    def _ensure_segment(self, start_lsn: Lsn) -> None:
         if self._file is None:
             self._rotate(start_lsn, 0)
 
-    def _rotate(self, start_lsn: int, min_bytes: int) -> File:
+    def _rotate(self, start_lsn: Lsn, min_bytes: int) -> File:
         """Switch to the preallocated segment. Without one, stay in the current segment or create a new one."""
         if self._file is not None:
             self._link.sync_before_rotation(self._file)

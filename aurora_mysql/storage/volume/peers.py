@@ -12,6 +12,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyState, Record
 from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 from aurora_mysql.storage.remote.locator import Copy
+from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -32,7 +33,7 @@ class Peer(Protocol):
     @property
     def copy(self) -> Copy: ...
     @property
-    def scl(self) -> int: ...
+    def scl(self) -> Lsn: ...
     @property
     def may_rejoin(self) -> bool: ...
     def verify_fence(self) -> None: ...
@@ -55,15 +56,15 @@ class Peers:
 
     def __init__(self, volume: CopySet) -> None:
         self._volume = volume
-        self._collected = 0
+        self._collected = ZERO_LSN
 
-    def advance_truncation(self, below_lsn: int, hold_bytes: int) -> int:
+    def advance_truncation(self, below_lsn: Lsn, hold_bytes: int) -> Lsn:
         """Choose and record the truncation point: `below_lsn`, or lower if lagging copies need the log."""
         below_lsn = self.limit_for_lagging(below_lsn, hold_bytes)
         self._collected = max(self._collected, below_lsn)
         return below_lsn
 
-    def limit_for_lagging(self, below_lsn: int, hold_bytes: int) -> int:
+    def limit_for_lagging(self, below_lsn: Lsn, hold_bytes: int) -> Lsn:
         """Return `below_lsn`, lowered so that lagging copies can catch up, unless they lag by over `hold_bytes`.
 
         Otherwise such a copy must be rebuilt, and if a zone and one more copy fail meanwhile, too few peers are left.
@@ -75,7 +76,7 @@ class Peers:
             below_lsn = min([below_lsn, *within_limit])
         return below_lsn
 
-    def _segment_sizes(self) -> list[tuple[int, int]]:
+    def _segment_sizes(self) -> list[tuple[Lsn, int]]:
         """Return ascending (start LSN, bytes) for the segments of a live copy, preferably a full one."""
         for writer in sorted(self._volume.writers(), key=_tail_start_lsn):
             if writer.live:
@@ -84,13 +85,13 @@ class Peers:
         return []
 
     @property
-    def collected_lsn(self) -> int:
+    def collected_lsn(self) -> Lsn:
         """The highest truncation point that this writer has chosen. No copy needs records below it."""
         return self._collected
 
-    def start_lsns(self) -> dict[int, int]:
+    def start_lsns(self) -> dict[int, Lsn]:
         """Return the first LSN of each live copy."""
-        start_lsns: dict[int, int] = {}
+        start_lsns: dict[int, Lsn] = {}
         for writer in self._volume.writers():
             if writer.live:
                 with contextlib.suppress(OSError):
@@ -103,7 +104,7 @@ class Peers:
         """Return whether any copy keeps only the tail of the log."""
         return any(map(_tail_start_lsn, self._volume.writers()))
 
-    def log_start(self, without: int) -> int:
+    def log_start(self, without: int) -> Lsn:
         """Return the LSN from which copy `without` is refilled after it is formatted.
 
         Raises:
@@ -118,7 +119,7 @@ class Peers:
             raise StorageError(f"copy {without} waits for {READ_QUORUM} others to be refilled from")
         return min(starts.values())
 
-    def verify_replaceable(self, copy: Copy, last_lsn: int) -> None:
+    def verify_replaceable(self, copy: Copy, last_lsn: Lsn) -> None:
         """Verify that formatting `copy` loses no record, by reading the retained log up to `last_lsn` from the others.
 
         Other copies may have unnoticed damage too, or keep only the tail of the log.
@@ -175,7 +176,7 @@ class Peers:
         return sorted(live, key=lambda writer: writer.copy.is_remote) + rest
 
     def read(
-        self, from_lsn: int, to_lsn: int, without: int, decode: Callable[[Record], Record] | None = None
+        self, from_lsn: Lsn, to_lsn: Lsn, without: int, decode: Callable[[Record], Record] | None = None
     ) -> Iterator[Record]:
         """Yield records in order from any copy but `without`, passed through `decode`. Stop at the first gap."""
         next_lsn = from_lsn
@@ -193,13 +194,13 @@ class Peers:
                 if next_lsn > to_lsn:
                     return
 
-    def truncation_lsn(self) -> int:
+    def truncation_lsn(self) -> Lsn:
         """Return the LSN from which every copy must have the log: the truncation point, or else the first LSN."""
         recorded_lsn, first_lsn = self._read_truncation()
         # The log of a restored cluster begins after its checkpoint, and a truncation point may be below that.
         return max(recorded_lsn or first_lsn, self._volume.history.entries[0][1])
 
-    def _read_truncation(self) -> tuple[int, int]:
+    def _read_truncation(self) -> tuple[Lsn, Lsn]:
         """Return the truncation point, or 0 if none is recorded, and the first LSN of the live copies."""
         recorded, starts = [self._collected], []
         for writer in self._volume.writers():
@@ -210,17 +211,17 @@ class Peers:
                 starts += [name.start_lsn for name in writer.copy.segments(self._volume.history)[:1]]
             except OSError as error:
                 log.warning("copy %d can't be read: %s", writer.id, error)
-        return max(recorded), min(starts, default=1)
+        return max(recorded), min(starts, default=FIRST_LSN)
 
 
-def _tail_start_lsn(peer: Peer) -> int:
+def _tail_start_lsn(peer: Peer) -> Lsn:
     try:
         return peer.copy.tail_start_lsn()
     except OSError:
-        return 0  # unreadable at the moment
+        return ZERO_LSN  # unreadable at the moment
 
 
-def _bytes_between(sizes: Sequence[tuple[int, int]], from_lsn: int, to_lsn: int) -> int:
+def _bytes_between(sizes: Sequence[tuple[Lsn, int]], from_lsn: Lsn, to_lsn: Lsn) -> int:
     """Return the total size of the segments that hold any of the records from_lsn..to_lsn-1."""
     ends = [*(start for start, _ in sizes[1:]), to_lsn]
     return sum(size for (start, size), end in zip(sizes, ends, strict=False) if end > from_lsn and start < to_lsn)

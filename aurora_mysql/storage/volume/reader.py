@@ -19,6 +19,7 @@ from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 from aurora_mysql.storage.quorum.recovery import CopyExtent, CopyReport, authoritative_history, decide
 from aurora_mysql.storage.remote.locator import Copy, Locator, get_locator
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles, LocationHints
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 log = logging.getLogger(__name__)
 
@@ -126,16 +127,16 @@ class VolumeReader:
         ordered = sorted(usable, key=lambda entry: (not entry.complete, entry.copy.is_remote))
         return [entry.copy for entry in ordered], newest, self._members(newest).can_write(holders)
 
-    def last_known_vdl(self) -> int:
+    def last_known_vdl(self) -> Lsn:
         """Return the highest LSN that a batch header, or a history on four copies, records as durable."""
         copies, history, has_quorum = self._readable()
-        vdl = history.start_lsn - 1 if has_quorum else 0
+        vdl = history.start_lsn - 1 if has_quorum else ZERO_LSN
         for copy in copies:
             with contextlib.suppress(OSError):  # the other copies record it too
                 vdl = max(vdl, copy.recorded_vdl(history))
         return vdl
 
-    def recoverable_vdl(self) -> int:
+    def recoverable_vdl(self) -> Lsn:
         """Return the VDL that recovery would find now. With an active writer it may include uncommitted records.
 
         Raises:
@@ -155,19 +156,19 @@ class VolumeReader:
                 extents.append(CopyExtent(entry.copy.id, scl, last_cpl))
         return decide(extents, history, history.epoch + 1, self._initial).vdl
 
-    def first_lsn(self) -> int:
+    def first_lsn(self) -> Lsn:
         """Return the lowest readable LSN, or the first to be written if the log is empty."""
         starts = [start for start, _ in self.segment_sizes()]
         return min(starts) if starts else self._readable()[1].start_lsn
 
-    def list_epoch_starts(self) -> list[int]:
+    def list_epoch_starts(self) -> list[Lsn]:
         """Return the LSNs at which the writers have begun, in order."""
         return sorted(start_lsn for _, start_lsn in self._readable()[1].entries)
 
-    def segment_sizes(self) -> list[tuple[int, int]]:
+    def segment_sizes(self) -> list[tuple[Lsn, int]]:
         """Return ascending (start LSN, bytes) for the segments of the copy that reaches back farthest."""
         copies, history, _ = self._readable()
-        longest: list[tuple[int, int]] = []
+        longest: list[tuple[Lsn, int]] = []
         for copy in copies:
             try:
                 sizes = copy.segment_sizes(history)
@@ -177,7 +178,7 @@ class VolumeReader:
                 longest = sizes
         return longest
 
-    def read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def read(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         """Yield records in order, up to the first that no copy has. `to_lsn` must not exceed a known VDL."""
         copies, history, _ = self._readable()
         next_lsn, progress = from_lsn, True

@@ -13,6 +13,7 @@ from aurora_mysql.storage.remote.remote_copy import RemoteCopy
 from aurora_mysql.storage.remote.remote_disk import RemoteDisk, RemoteDisks
 from aurora_mysql.storage.remote.wire import AppendStream, Connection, UnreachableError
 from aurora_mysql.storage.volume.copy_writer import CopyOwner, CopyWriter
+from aurora_mysql.util.lsn import Lsn
 
 #: From this size on, the copy's thread sends a batch on a connection of its own, whose progress can be measured.
 _MEASURED_BYTES = 16 << 10
@@ -30,7 +31,7 @@ class RemoteCopyWriter(CopyWriter[RemoteCopy]):
         owner: CopyOwner,
         runtime: Runtime,
         disks: RemoteDisks,
-        read_scl: int | None = None,
+        read_scl: Lsn | None = None,
     ) -> None:
         super().__init__(copy, cluster_id, fence, options, owner, runtime, read_scl)
         self._disks = disks
@@ -66,7 +67,7 @@ class RemoteCopyWriter(CopyWriter[RemoteCopy]):
             self._connection = self._segment_resources.enter_context(closing(self.copy.link.connect()))
         self._log.set_free_bytes(self.id, self.copy.append(self._fence, batch, self._connection))
 
-    def _ensure_segment(self, start_lsn: int) -> None:
+    def _ensure_segment(self, start_lsn: Lsn) -> None:
         if self._has_segment:
             return
         self._has_segment = True

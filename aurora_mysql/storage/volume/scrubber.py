@@ -18,6 +18,7 @@ from aurora_mysql.storage.quorum.layout import ScrubStatus, VolumeOptions
 from aurora_mysql.storage.remote.locator import Copy
 from aurora_mysql.storage.volume.peers import Peers
 from aurora_mysql.storage.volume.write_quorum import WriteQuorum
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -36,7 +37,7 @@ class ScrubbedCopy(Protocol):
     @property
     def live(self) -> bool: ...
     @property
-    def scl(self) -> int: ...
+    def scl(self) -> Lsn: ...
     @property
     def copy(self) -> Copy: ...
 

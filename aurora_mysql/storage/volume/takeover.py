@@ -17,6 +17,7 @@ from aurora_mysql.storage.quorum.layout import CopyLayout
 from aurora_mysql.storage.quorum.membership import READ_QUORUM, Membership
 from aurora_mysql.storage.quorum.recovery import CopyExtent, CopyReport, RecoveryDecision, authoritative_history, decide
 from aurora_mysql.storage.remote.locator import Copy, Locator
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 #: How long recovery waits for slow copies at each of its steps, once enough have answered.
@@ -32,7 +33,7 @@ class TakeoverResult:
     decision: RecoveryDecision
     membership: Membership
     trusted: frozenset[int]
-    scls: Mapping[int, int]
+    scls: Mapping[int, Lsn]
     disk: Disk
     locator: Locator
 

@@ -9,6 +9,7 @@ from aurora_mysql.errors import CorruptRecordError, StorageError
 from aurora_mysql.storage.quorum.layout import VolumeOptions
 from aurora_mysql.storage.quorum.tail_copies import trimmable_copies
 from aurora_mysql.storage.volume.peers import CopySet, Peers
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -17,7 +18,7 @@ class TruncatedVolume(CopySet, Protocol):
     """The part of the volume that truncation uses."""
 
     @property
-    def vdl(self) -> int: ...
+    def vdl(self) -> Lsn: ...
     @property
     def peers(self) -> Peers: ...
 
@@ -28,7 +29,7 @@ class LogTruncator:
     def __init__(self, volume: TruncatedVolume, options: VolumeOptions) -> None:
         self._volume, self._options = volume, options
 
-    def collect(self, below_lsn: int, tail_below_lsn: int) -> None:
+    def collect(self, below_lsn: Lsn, tail_below_lsn: Lsn) -> None:
         """See :meth:`Volume.collect`."""
         volume = self._volume
         # The record at the VDL stays. If only parts of an incomplete commit remained, recovery would find no VDL.
@@ -42,7 +43,7 @@ class LogTruncator:
         if self._options.tail_copies and tail_below_lsn > limit:
             self._trim_tail_copies(limit, min(tail_below_lsn, volume.vdl))
 
-    def _trim_tail_copies(self, truncation_lsn: int, below_lsn: int) -> None:
+    def _trim_tail_copies(self, truncation_lsn: Lsn, below_lsn: Lsn) -> None:
         volume = self._volume
         truncation_lsn = max(truncation_lsn, volume.peers.truncation_lsn())
         limit = volume.peers.limit_for_lagging(below_lsn, self._options.hold_bytes)

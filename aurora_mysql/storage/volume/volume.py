@@ -39,6 +39,7 @@ from aurora_mysql.storage.volume.takeover import Takeover, TakeoverResult
 from aurora_mysql.storage.volume.truncation import LogTruncator
 from aurora_mysql.storage.volume.write_quorum import WriteQuorum
 from aurora_mysql.util.background_probe import BackgroundProbe
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 __all__ = ["Volume", "create_volume"]
 log = logging.getLogger(__name__)
@@ -94,7 +95,7 @@ class Volume:
         self.peers = Peers(self)
         self._truncator, self._truncation_lock = LogTruncator(self, options), self._runtime.lock()
 
-    def _create_writer(self, copy: Copy, read_scl: int | None = None) -> MemberWriter:
+    def _create_writer(self, copy: Copy, read_scl: Lsn | None = None) -> MemberWriter:
         if isinstance(copy, LocalCopy):
             return LocalCopyWriter(
                 copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl
@@ -193,11 +194,11 @@ class Volume:
     # -- the writer's interface ---------------------------------------------------------------------------------
 
     @property
-    def vdl(self) -> int:
+    def vdl(self) -> Lsn:
         """The highest LSN that is durable and ends a commit."""
         return self.log.vdl
 
-    def append(self, parts: Sequence[bytes]) -> int:
+    def append(self, parts: Sequence[bytes]) -> Lsn:
         """Queue one commit without waiting for I/O, and return its last LSN. `on_vdl` reports when it is durable.
 
         Raises:
@@ -206,7 +207,7 @@ class Volume:
         """
         return self.log.append_group([parts])[0]
 
-    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]:
+    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[Lsn]:
         """Queue commits for one batch. If the queue fills up, the list of last LSNs is shorter than `commits`."""
         return self.log.append_group(commits)
 
@@ -229,11 +230,11 @@ class Volume:
         self.quorum.verify_epoch()
 
     @property
-    def target_lsn(self) -> int:
+    def target_lsn(self) -> Lsn:
         """The LSN that a copy must reach to join: the higher of the VDL and the recovered LSN."""
         return max(self.log.vdl, self._recovered_lsn)
 
-    def read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+    def read(self, from_lsn: Lsn, to_lsn: Lsn) -> Iterator[Record]:
         """Yield the durable records from_lsn..to_lsn, up to the VDL, from any copy that has them."""
         return self.peers.read(from_lsn, min(to_lsn, self.vdl), 0, self._decrypt_record)
 
@@ -331,7 +332,7 @@ class Volume:
     def wants_checkpoint(self) -> bool:
         return self._update_meter().wants_checkpoint
 
-    def measure(self, data_bytes: int, checkpoint_lsn: int) -> None:
+    def measure(self, data_bytes: int, checkpoint_lsn: Lsn) -> None:
         """Set the used size to `data_bytes` plus the size of the redo above `checkpoint_lsn`."""
         for writer in self.quorum.writers.values():
             if writer.live:
@@ -353,7 +354,7 @@ class Volume:
                     log.warning("the volume can%s grow, %d bytes used", "" if may_grow else "not", usage.used_bytes)
                 return
 
-    def collect(self, below_lsn: int, tail_below_lsn: int = 0) -> None:
+    def collect(self, below_lsn: Lsn, tail_below_lsn: Lsn = ZERO_LSN) -> None:
         """Drop the segments that end below `below_lsn` and the VDL, except those that a lagging copy still needs.
 
         Tail copies also drop the segments below `tail_below_lsn`, which a durable checkpoint covers (see
@@ -508,7 +509,7 @@ class Volume:
 
     # -- called by the copies ------------------------------------------------------------------------------------
 
-    def join(self, writer: MemberWriter, scl: int) -> bool:
+    def join(self, writer: MemberWriter, scl: Lsn) -> bool:
         """Make a filled copy live from scl+1 on. Return False if it must catch up further first."""
         with self._lock:
             if self.quorum.fenced:

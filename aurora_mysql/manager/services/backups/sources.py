@@ -29,6 +29,7 @@ from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotRepl
 from aurora_mysql.manager.services.rds.keys import check_key, resolve_key
 from aurora_mysql.manager.services.rds.records import find_by_resource_id
 from aurora_mysql.manager.tables.backups import Inherited, SnapshotRecord
+from aurora_mysql.util.lsn import Lsn
 
 T = TypeVar("T")
 
@@ -60,7 +61,7 @@ async def open_cluster(manager: Manager, name: str) -> SourceCluster:
         raise ControlError(f"cluster {name} no longer exists")
     source = SourceCluster(cluster.directory, None, manager.config.encryption_key)
     if cluster.directory.find_process("supervisor") is not None:
-        return dataclasses.replace(source, vdl=int((await fetch_volume(cluster))["vdl"]))
+        return dataclasses.replace(source, vdl=Lsn((await fetch_volume(cluster))["vdl"]))
     if not manager.has_several_machines:
         return source
     if not cluster.directory.exists():

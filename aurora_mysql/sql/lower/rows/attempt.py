@@ -20,6 +20,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.links import StatementLinks
+from aurora_mysql.util.lsn import Lsn
 
 #: What a request counts in the executor's units of work. One that may wait queries DuckDB.
 CALL_WORK, WAITING_WORK = 200, 20_000
@@ -80,7 +81,7 @@ class Attempt:
         run: Run,
         inputs: Row,
         views: Sequence[TableView | None] = (),
-        lsn: int = NEWEST,
+        lsn: Lsn = NEWEST,
         *,
         has_own_clock: bool = True,
     ) -> None:

@@ -7,11 +7,12 @@ import re
 from typing import Any
 
 import pytest
-from sqlglot import exp, parse_one
+from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.grammar.statements import build_tree, check_text, make_cursor
+from aurora_mysql.sql.parse.lenient_parser import parse_leniently
 from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, PARAM
 from aurora_mysql.sql.parse.parser import ParsedFingerprint, parse_fingerprint, parse_one_mysql
 from aurora_mysql.sql.parse.tokens.statement import split
@@ -81,7 +82,7 @@ def mutate(rng: random.Random) -> str:
 
 @pytest.mark.parametrize("sql", STATEMENTS)
 def test_trees_equal_those_of_sqlglot(sql: str) -> None:
-    assert describe(build(sql)) == describe(parse_one(sql, dialect="mysql"))
+    assert describe(build(sql)) == describe(parse_leniently(sql)[0])
 
 
 def test_recorded_queries_of_applications_have_the_trees_of_sqlglot() -> None:
@@ -90,7 +91,7 @@ def test_recorded_queries_of_applications_have_the_trees_of_sqlglot() -> None:
     misread = re.compile(r"JSON_TABLE|JSON_VALUE|MATCH|INTO|SQL_CALC|:=|/\*|\{", re.IGNORECASE)
     queries = [sql for sql in texts if sql.startswith("SELECT") and not misread.search(sql) and not find_errno(sql)]
     assert len(queries) > 200
-    assert [sql for sql in queries if describe(build(sql)) != describe(parse_one(sql, dialect="mysql"))] == []
+    assert [sql for sql in queries if describe(build(sql)) != describe(parse_leniently(sql)[0])] == []
 
 
 def test_mutated_statements_have_linked_trees_or_syntax_errors() -> None:
@@ -128,6 +129,10 @@ def test_insert_that_ends_early_is_a_syntax_error(sql: str) -> None:
     ("stored", "standard"),
     [
         ("LOWER(a) == b", "LOWER(a) = b"),
+        ("a == b < c", "a = b < c"),
+        ("a BETWEEN b AND c IN (1 == 1)", "a BETWEEN b AND c IN (1 = 1)"),
+        ("DATE(a) == DATE '2020-01-01'", "DATE(a) = DATE '2020-01-01'"),
+        ("JSON_LENGTH(j->'$.a') == j->>'$.b'", "JSON_LENGTH(j->'$.a') = j->>'$.b'"),
         ("a + interval 1 `day`", "a + INTERVAL 1 DAY"),
         ("json_value(j, '$' returning `date`)", "JSON_VALUE(j, '$' RETURNING DATE)"),
     ],

@@ -30,6 +30,7 @@ from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows.sorter import BatchSorter
+from aurora_mysql.util.lsn import ZERO_LSN
 from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import create_on_thread
 
@@ -223,7 +224,7 @@ async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIter
     is_ordered |= _SCANNED_ROWS * engine.table_sizes.estimate_row_bytes(table) > options.memory_limit_bytes // 2
     async with _reserving_memory(run, scan_bytes if is_wide_table else 0):
         await engine.apply_queue.wait(engine.visible_lsn)
-        begin = partial(open_snapshot, engine.column_store, 0, (), engine.catalog)
+        begin = partial(open_snapshot, engine.column_store, ZERO_LSN, (), engine.catalog)
         snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, engine.column_store))
         scan = TableScan(run, table, snapshot, row_bytes, is_ordered=is_ordered)
         try:

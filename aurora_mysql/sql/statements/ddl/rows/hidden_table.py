@@ -16,6 +16,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.redo.record import Commit, KeyValues, Row, RowsBefore, TableChange
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.util.lsn import Lsn
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +31,7 @@ class HiddenTable:
         self._run, self._engine = run, run.engine
         self._owner = run.engine.locks.create_owner(run.ctx)
         self.table: Table | None = None
-        self._lsns: deque[int] = deque()
+        self._lsns: deque[Lsn] = deque()
 
     async def create(self, definition: Table, *, indexes_only_key: bool = False) -> Table:
         engine, ctx = self._engine, self._run.ctx

@@ -10,6 +10,7 @@ from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, double, text
+from aurora_mysql.util.lsn import Lsn
 
 
 def _replica_host_status(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -22,7 +23,7 @@ def _replica_host_status(ctx: SessionContext, services: InstanceServices) -> lis
     return rows
 
 
-def _describe_oldest_view(status: ReplicaStatus) -> tuple[int | None, int | None]:
+def _describe_oldest_view(status: ReplicaStatus) -> tuple[Lsn | None, Lsn | None]:
     """Return OLDEST_READ_VIEW_TRX_ID and _LSN. The only id of a transaction that all instances know is its LSN."""
     return status.oldest_view_lsn or None, status.oldest_view_lsn or None
 
