@@ -30,7 +30,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError, ChunkUnavailableError, KeyUnavailableError, QuorumLostError, StorageError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.sql.context.quarantine import bind_to_running
-from aurora_mysql.sql.executor.planning_threads import install_unraisable_hook
+from aurora_mysql.sql.planning.threads import install_unraisable_hook
 from aurora_mysql.util import recursion_limit
 from aurora_mysql.util.threads import ThreadPool
 

@@ -8,8 +8,8 @@ from typing import Protocol
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.command_output import ResultFormat
-from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.native.command_output import ResultFormat
+from aurora_mysql.sql.native.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.result import Result, ResultColumn, Value
 

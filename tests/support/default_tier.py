@@ -60,8 +60,8 @@ UNIT = (
     "tests/unit/sql/statements/dml/test_statements.py",
     "tests/unit/sql/statements/dml/test_unique_by_index.py",
     # Queries give the right rows, also from cached plans
-    "tests/unit/sql/executor/test_cache_keys.py",
-    "tests/unit/sql/executor/test_cached_plans.py",
+    "tests/unit/sql/caches/test_cache_keys.py",
+    "tests/unit/sql/caches/test_cached_plans.py",
     "tests/unit/sql/lower/rows/test_memory_reads.py",
     "tests/unit/sql/lower/rows/test_orm_statements.py",
     "tests/unit/sql/parse/test_fingerprint.py",

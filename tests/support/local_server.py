@@ -21,7 +21,7 @@ from aurora_mysql.session.tls import LOGIN_KEY_FILE, LoginKey, ensure_secret_fil
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor.event_scheduler import EventScheduler
+from aurora_mysql.sql.events.scheduler import EventScheduler
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.engine_world import MemoryVolume

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, Result, ResultSet
 from tests.support.schema_session import SchemaSession

@@ -16,7 +16,7 @@ from aurora_mysql.cluster.instance.writer_role import WriterTerm
 from aurora_mysql.cluster.process.instance_rpc import DemotionResult
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.errors import ER, AuroraError, FencedError, StorageError, mysql_error
-from aurora_mysql.sql.executor.event_scheduler import EventScheduler
+from aurora_mysql.sql.events.scheduler import EventScheduler
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.settings import Settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.planning import MAX_REPLANS
+from aurora_mysql.sql.planning.statement_plans import MAX_REPLANS
 
 #: The statements that a failed transaction accepts.
 ENDING_KEYWORDS = ("COMMIT", "END", "ROLLBACK", "ABORT", "")

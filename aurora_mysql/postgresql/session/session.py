@@ -44,7 +44,7 @@ from aurora_mysql.postgresql.write.truncate import plan_truncate
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.executor.planning import MAX_REPLANS
+from aurora_mysql.sql.planning.statement_plans import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")

@@ -17,8 +17,8 @@ from aurora_mysql.postgresql.write.violations import (
     describe_violation,
 )
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.autocommit import run_plan
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.statements.dispatch.autocommit import run_plan
 from aurora_mysql.sql.statements.row_writer.cascaded_rows import CascadeViolation
 from aurora_mysql.sql.statements.row_writer.foreign_keys import MAX_CASCADE_DEPTH, ForeignKeyError
 

@@ -23,9 +23,9 @@ from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.executor.autocommit import run_plan
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan
 from aurora_mysql.sql.statements.ddl.tables import truncate_together
+from aurora_mysql.sql.statements.dispatch.autocommit import run_plan
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter

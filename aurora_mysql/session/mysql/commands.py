@@ -26,9 +26,9 @@ from aurora_mysql.session.mysql.reply_recorder import record_command, record_sta
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
+from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.quarantine import identify, refuse_if_quarantined
-from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.result import Result
 

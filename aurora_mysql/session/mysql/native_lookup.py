@@ -13,13 +13,13 @@ from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.shape_recorder import Sighting
 from aurora_mysql.session.mysql.statement_state import Statement
+from aurora_mysql.sql.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import RunningStatement
-from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
-from aurora_mysql.sql.executor.folded_statements import ClientCommand
-from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.native.folded_statements import ClientCommand
+from aurora_mysql.sql.native.native_statements import NativeStatements
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, has_invalid_bytes

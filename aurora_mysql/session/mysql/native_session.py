@@ -33,9 +33,9 @@ from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.statistics.statement_recorder import identify_client, keep_last_statement
-from aurora_mysql.sql.executor.autocommit import rolls_back_on_timeout
-from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.native.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES, Cut
+from aurora_mysql.sql.statements.dispatch.autocommit import rolls_back_on_timeout
 
 log = logging.getLogger(__name__)
 

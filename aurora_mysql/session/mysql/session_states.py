@@ -19,7 +19,7 @@ from aurora_mysql.sql.context.gtid_next import get_session_tag
 from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.native.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.statements.transactions.statements import settings_flags

@@ -16,18 +16,18 @@ from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.session_states import ClientResultFormat
 from aurora_mysql.session.mysql.statement_state import Statement
+from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined, run_as
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.session_parts import ClientInfo
 from aurora_mysql.sql.context.shape_list import Sample, SessionKind
-from aurora_mysql.sql.executor.advance_plans import plan_execution, plan_text
-from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.executor.folded_statements import ClientCommand
-from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.executor.programs.advance_steps import compile_programs
+from aurora_mysql.sql.native.folded_statements import ClientCommand
+from aurora_mysql.sql.native.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
+from aurora_mysql.sql.warm_up.advance_plans import plan_execution, plan_text
+from aurora_mysql.sql.warm_up.advance_steps import compile_programs
 
 log = logging.getLogger(__name__)
 

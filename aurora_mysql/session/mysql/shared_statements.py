@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.session_states import SessionState
-from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.native.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
 

@@ -33,7 +33,7 @@ class Prepared:
     statement: Statement
     param_count: int
     columns: list[ResultColumn] | None = None
-    #: True if equivalent sessions may share it (see :mod:`aurora_mysql.sql.executor.native_statements`).
+    #: True if equivalent sessions may share it (see :mod:`aurora_mysql.sql.native.native_statements`).
     shared: bool = True
     #: The placeholders at which a string counts as a number, as far as executions have shown them.
     numeric_placeholders: frozenset[int] = frozenset()

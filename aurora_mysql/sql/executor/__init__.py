@@ -1,1 +1,1 @@
-"""Runs a session's statements: finds their cached plans, checks privileges and records the outcomes."""
+"""Runs a session's statements: checks privileges, repeats failed attempts and records the outcomes."""

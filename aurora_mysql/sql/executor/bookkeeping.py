@@ -17,12 +17,12 @@ from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.executor.prepared_plans import use_database_of
 from aurora_mysql.sql.executor.runner import Request, Runner
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.planning.prepared_plans import use_database_of
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet
 from aurora_mysql.sql.routines.compiled import ProgramRunner
 from aurora_mysql.sql.routines.invocation import call

@@ -15,15 +15,15 @@ from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
-from aurora_mysql.sql.executor.caches.text_cache import cut
-from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES, Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.planning.statement_plans import LONG_SQL_THRESHOLD
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
 
 

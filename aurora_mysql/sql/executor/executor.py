@@ -12,32 +12,34 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import has_privilege
 from aurora_mysql.sql.access.server_modes import ServerModes
+from aurora_mysql.sql.caches.text_cache import (
+    KnownStatements,
+)
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
-from aurora_mysql.sql.executor import prepared_plans, session_lifecycle, sql_prepare
+from aurora_mysql.sql.executor import sql_prepare
 from aurora_mysql.sql.executor.bookkeeping import track_call, track_statement
-from aurora_mysql.sql.executor.caches.text_cache import (
-    KnownStatements,
-)
-from aurora_mysql.sql.executor.command_output import ResultFormat
-from aurora_mysql.sql.executor.login_cache import LoginCache
-from aurora_mysql.sql.executor.long_statements import is_worth_folding, try_read_sample
-from aurora_mysql.sql.executor.native_caches import NativeCaches
-from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planning
-from aurora_mysql.sql.executor.prepared_plans import bind_execution, record_source, use_database_of
-from aurora_mysql.sql.executor.programs.cache import ProgramCache
-from aurora_mysql.sql.executor.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.executor.runner import Request, Runner, make_request
-from aurora_mysql.sql.executor.text_entries import ClientText
+from aurora_mysql.sql.logins import session_lifecycle
+from aurora_mysql.sql.logins.login_cache import LoginCache
+from aurora_mysql.sql.native.command_output import ResultFormat
+from aurora_mysql.sql.native.native_caches import NativeCaches
+from aurora_mysql.sql.native.native_statements import NativeStatements
+from aurora_mysql.sql.native.programs.cache import ProgramCache
+from aurora_mysql.sql.native.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.parse.trees import Node
+from aurora_mysql.sql.planning import prepared_plans
+from aurora_mysql.sql.planning.long_statements import is_worth_folding, try_read_sample
+from aurora_mysql.sql.planning.prepared_plans import bind_execution, record_source, use_database_of
+from aurora_mysql.sql.planning.statement_plans import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planning
+from aurora_mysql.sql.planning.text_entries import ClientText
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.variables import Variables

@@ -13,21 +13,17 @@ import duckdb
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
-from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
-from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor import prepared_plans, sql_prepare
-from aurora_mysql.sql.executor.autocommit import check_nested_plan, run_nested_plan, run_plan
-from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
-from aurora_mysql.sql.executor.caches.text_cache import (
+from aurora_mysql.sql.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.caches.text_cache import (
     KnownStatement,
     KnownStatements,
     cut,
 )
-from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
-from aurora_mysql.sql.executor.planning import MAX_REPLANS, Planning
-from aurora_mysql.sql.executor.prepared_plans import use_database_of
-from aurora_mysql.sql.executor.text_entries import ClientText, learn_text
+from aurora_mysql.sql.context.execution_hints import Hints, applying_hints, read_hints
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor import sql_prepare
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
@@ -36,7 +32,12 @@ from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.planning import prepared_plans
+from aurora_mysql.sql.planning.prepared_plans import use_database_of
+from aurora_mysql.sql.planning.statement_plans import MAX_REPLANS, Planning
+from aurora_mysql.sql.planning.text_entries import ClientText, learn_text
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
+from aurora_mysql.sql.statements.dispatch.autocommit import check_nested_plan, run_nested_plan, run_plan
 from aurora_mysql.sql.statements.transactions import statements as verbs
 
 #: Naming more result columns than this would block the event loop for about 10 ms.

@@ -8,12 +8,12 @@ from contextlib import aclosing
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.prepared_plans import record_source, use_database_of
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
+from aurora_mysql.sql.planning.prepared_plans import record_source, use_database_of
 from aurora_mysql.sql.result import ResultSet, Value, drop_collation
 from aurora_mysql.sql.routines import call, invocation
 from aurora_mysql.sql.routines.compiled import ProgramRunner

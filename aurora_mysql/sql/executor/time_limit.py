@@ -9,9 +9,9 @@ from time import perf_counter
 
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.sql.context.execution_hints import Hints
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.hints import Hints
 from aurora_mysql.sql.result import Batch, EncodedResult, Result
 from aurora_mysql.util.closing_stream import ClosingStream, close
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from aurora_mysql.sql.bound_tree.conversions import CollationKey
-from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, make_constant
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, make_constant, strip_labels
 from aurora_mysql.sql.bound_tree.groups import BlockValue, BoundAggregate, BoundWindow, OrderTerm
 from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null, negate
 from aurora_mysql.sql.bound_tree.queries import Select
@@ -175,8 +175,8 @@ def find_key_column(key: Expr, merged: Merged) -> tuple[Source, int] | None:
 
 def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
     """Return True if `order` has all of `values`, and so leaves no ties between rows that differ in them."""
-    present = {find_column(term.value, {}) or term.value for term in order}
-    return all((find_column(term.value, {}) or term.value) in present for term in values)
+    present = {find_column(term.value, {}) or strip_labels(term.value) for term in order}
+    return all((find_column(term.value, {}) or strip_labels(term.value)) in present for term in values)
 
 
 @dataclass(slots=True)

@@ -1,4 +1,4 @@
-"""A stored program with its compiled steps, and the interface of the compiler in `sql/executor/programs/`."""
+"""A stored program with its compiled steps, and the interface of the compiler in `sql/native/programs/`."""
 
 from __future__ import annotations
 

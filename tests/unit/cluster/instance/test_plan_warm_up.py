@@ -15,11 +15,11 @@ from aurora_mysql.cluster.instance.plan_warm_up.codec import decode_shapes, enco
 from aurora_mysql.cluster.instance.plan_warm_up.scheduler import QUIET_S, WarmUpScheduler
 from aurora_mysql.session.mysql import shape_planner
 from aurora_mysql.session.mysql.shape_planner import ShapePlanner
+from aurora_mysql.sql.caches.cache_budget import CacheBudget
 from aurora_mysql.sql.context.shape_list import RECURRING_AFTER_S
-from aurora_mysql.sql.executor import planning
-from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
-from aurora_mysql.sql.executor.programs.steps import StepCompiler
+from aurora_mysql.sql.native.programs.steps import StepCompiler
 from aurora_mysql.sql.parse.tokens.password_masking import has_password
+from aurora_mysql.sql.planning import statement_plans as planning
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import count_native
 

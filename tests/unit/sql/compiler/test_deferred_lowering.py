@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from aurora_mysql.sql.bind.statement import StatementBinder
+from aurora_mysql.sql.caches.object_sizes import detach_and_measure
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
-from aurora_mysql.sql.executor.caches.object_sizes import detach_and_measure
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.run.row_query import RowQuery
 from tests.support.schema_session import SchemaSession, with_session

@@ -8,8 +8,8 @@ from itertools import count
 import pytest
 from pymysql.constants.SERVER_STATUS import SERVER_STATUS_IN_TRANS
 
-from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.planning import statement_plans as planning
 from tests.support.cluster import wait_for
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import Client, count_native, list_waiters, use_core_at_once

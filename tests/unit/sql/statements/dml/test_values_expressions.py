@@ -14,8 +14,10 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor import executor, long_statements, planning
+from aurora_mysql.sql.executor import executor
 from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.planning import long_statements
+from aurora_mysql.sql.planning import statement_plans as planning
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.statements.dml import scanned_insert
 from aurora_mysql.sql.statements.dml.values_expressions import ValuesEvaluator

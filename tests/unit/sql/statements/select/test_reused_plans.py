@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_token_rows
 from aurora_mysql.sql.parse.tokens.statement import split
+from aurora_mysql.sql.planning import statement_plans as planning
 from tests.support.query_session import bypass_row_store
 from tests.support.statement_scripts import run_script
 

@@ -1,0 +1,1 @@
+"""Runs the scheduled events of CREATE EVENT."""

@@ -1,0 +1,1 @@
+"""Compiles repeated statements and stored programs, so that the native core runs them without Python."""

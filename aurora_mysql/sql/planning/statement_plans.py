@@ -1,0 +1,427 @@
+"""Turn SQL text into a cached plan and check the user's privileges for it."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from dataclasses import fields, replace
+from functools import partial
+from itertools import takewhile
+
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.name_case import lower_for_search
+from aurora_mysql.engine.waits import Wait, Waiting
+from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.bind.operations.variables import find_variable_type
+from aurora_mysql.sql.caches.cache_budget import CacheBudget, CachedPlan
+from aurora_mysql.sql.caches.environment import Environment
+from aurora_mysql.sql.caches.object_sizes import detach_and_measure, measure
+from aurora_mysql.sql.caches.plan_cache import PlanCache, PlanKey
+from aurora_mysql.sql.context.dependencies import Dependencies
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_record import uses_tables
+from aurora_mysql.sql.context.tracked_catalog import release_snapshot, track_lookups
+from aurora_mysql.sql.executor.list_padding import ListPadding
+from aurora_mysql.sql.functions.builtins import FOLDABLE_NAMES
+from aurora_mysql.sql.lower.rows.expansion import RowContext
+from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
+from aurora_mysql.sql.parse.column_names import add_sized_columns, list_used_params
+from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
+from aurora_mysql.sql.parse.insert_rows import try_read_token_rows
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
+from aurora_mysql.sql.parse.tokens.lexer import syntax_error
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, Units
+from aurora_mysql.sql.planning.long_statements import try_apply_plan
+from aurora_mysql.sql.planning.long_views import find_long_views
+from aurora_mysql.sql.planning.threads import PlanningThreads
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.statements.dispatch.planners import plan_text
+from aurora_mysql.sql.statements.dispatch.statements import plan_parameterized
+from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
+from aurora_mysql.sql.statements.select.explain.traditional import scans_table
+from aurora_mysql.sql.statements.transactions import statements
+
+#: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
+LONG_SQL_THRESHOLD = 8_192
+#: A statement with more tokens is planned off the event loop. Each token takes about 50 us to parse and plan.
+TOKEN_THRESHOLD = 400
+#: The length of a view definition with about that many tokens.
+_LONG_VIEW_THRESHOLD = 4_096
+#: The plan of a statement with more tokens is not cached, because it would evict hundreds of others.
+_MAX_CACHED_TOKENS = 50_000
+#: Maximum attempts when concurrent changes invalidate a plan while it is being built.
+MAX_REPLANS = 20
+
+
+#: Maximum number of successful privilege checks cached per plan.
+MAX_CACHED_CHECKS = 256
+
+
+_STRING_TYPES = (str, bytes)
+
+
+def should_bind_in_thread(values: Sequence[Value]) -> bool:
+    """Return True if the parameters are too many or too long to bind on the event loop."""
+    return len(values) > TOKEN_THRESHOLD or any(
+        [isinstance(value, _STRING_TYPES) and len(value) > LONG_SQL_THRESHOLD for value in values]
+    )
+
+
+class Planning:
+    """Builds and caches the plans of one instance, and checks privileges for them."""
+
+    def __init__(self, services: InstanceServices) -> None:
+        self.services = services
+        self._engine = services.engine
+        self.memory = CacheBudget(services.engine.options.plan_cache_bytes, services.statements.flush)
+        services.planning_counters.get_cache_bytes = lambda: self.memory.bytes
+        self._plans = PlanCache(self.memory)
+        self._padding = ListPadding()
+        self._threads = PlanningThreads()
+        #: The catalog's views at the last check, and the names of the long ones.
+        self._views: object = None
+        self._long_views = frozenset[str]()
+
+    @property
+    def catalog(self) -> Catalog:
+        return self._engine.catalog
+
+    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> Environment:
+        """Return the state in which equal texts have the same plan. `reads_lock` overrides the session's."""
+        temporary = (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None
+        return self._describe_state(ctx, reads_lock, temporary)
+
+    def _describe_state(
+        self, ctx: SessionContext, reads_lock: bool | None = None, temporary: tuple[int, int] | None = None
+    ) -> Environment:
+        """Return the environment. The plan cache leaves out `temporary`, because it checks those tables itself."""
+        return Environment(
+            ctx.database,
+            self._engine.catalog.major_version,
+            self._engine.catalog.lower_case_table_names,
+            ctx.settings,
+            bool(ctx.call_stack.programs),
+            statements.reads_lock(self.services, ctx) if reads_lock is None else reads_lock,
+            ctx.call_stack.locks_program_reads,
+            ctx.call_stack.locks_value_reads and self._engine.is_writer,
+            self.services.variables.global_value("ngram_token_size"),
+            self.services.variables.global_value("log_queries_not_using_indexes"),
+            temporary,
+        )
+
+    def split(self, ctx: SessionContext, sql: str) -> list[Statement]:
+        """Split SQL text into statements according to the session's sql_mode."""
+        return split_in_mode(sql, ctx.settings.sql_mode, self.catalog.engine_version)
+
+    async def plan_any(
+        self, ctx: SessionContext, statement: Statement, *, pads_lists: bool = True
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        """Plan a statement of any size, in a worker thread if it is expensive.
+
+        As in MySQL, a string for a placeholder in a numeric context counts as a number.
+        """
+        with Waiting(ctx, Wait.PLANNING):
+            if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
+                return planned
+            cached, params = await self._plan_any_form(ctx, statement, pads_lists=pads_lists)
+            if cached.numeric_placeholders:
+                statement.numeric_placeholders |= cached.numeric_placeholders
+                if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
+                    return await self._plan_any_form(ctx, converted, pads_lists=pads_lists)
+            return cached, params
+
+    async def _plan_or_unfold(
+        self, ctx: SessionContext, sample: Statement, units: Units
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan of a sample for its first attempt. Otherwise turn `sample` into the whole statement."""
+        folded, units.folded, warning_count = units.folded, None, len(ctx.warnings)
+        if folded is not None:
+            try:
+                cached, params = await self._plan_any(ctx, sample, ())
+                if (planned := try_apply_plan(cached, params, folded)) is not None:
+                    return planned
+            except MySQLError:
+                if ctx.kill_query:
+                    raise  # for other errors, plan the original statement to get the right message
+            del ctx.warnings[warning_count:]
+        whole = await units.read_whole()
+        for field in fields(whole):
+            setattr(sample, field.name, getattr(whole, field.name))
+        return None
+
+    async def _plan_any_form(
+        self, ctx: SessionContext, statement: Statement, *, pads_lists: bool
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        if statement.type in ("INSERT", "REPLACE") and (statement.rows is not None or not statement.sample):
+            if (planned := await self._try_plan_rows(ctx, statement)) is not None:
+                return planned
+            if statement.rows is not None:
+                (statement,) = await self.split_in_thread(ctx, statement.text)
+        if statement.sample is not None:
+            return await self._plan_any(ctx, statement, ())
+        if may_be_foldable(statement):
+            fold, chars = partial(try_fold, statement, FOLDABLE_NAMES), statement.length
+            short = await self._threads.run(ctx, chars, fold) if chars > LONG_SQL_THRESHOLD else fold()
+            if short is not None:
+                try:
+                    return await self._plan_any(ctx, short.statement, short.levels)
+                except MySQLError:
+                    if ctx.kill_query:
+                        raise  # for other errors, plan the original statement to get the right message
+        padded = await self._try_plan_padded(ctx, statement) if pads_lists else None
+        return padded or await self._plan_any(ctx, statement, ())
+
+    async def _try_plan_rows(
+        self, ctx: SessionContext, statement: Statement
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan for one execution of an INSERT of several rows, which runs the plan of their sample."""
+        sample: Statement | None = statement
+        # A stored program compiles the plan of a short statement.
+        if statement.rows is None and (not ctx.call_stack.programs or len(statement.tokens) > TOKEN_THRESHOLD):
+            read = partial(try_read_token_rows, statement)
+            sample = await self._threads.run(ctx, statement.length, read) if self._is_expensive(statement) else read()
+        if sample is None or sample.rows is None:
+            return None
+        cached, params = await self._plan_any(ctx, sample, ())
+        if (plan := ScannedInsert.try_create(cached.plan, sample.rows, cached.pinned_params)) is None:
+            return None
+        return replace(cached, plan=plan), params
+
+    async def _try_plan_padded(
+        self, ctx: SessionContext, statement: Statement
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan for longer IN lists and its parameters, or None if the statement needs a plan of its own."""
+        padded = None if ctx.call_stack.programs else self._padding.try_pad(statement)
+        if padded is None or statements.reads_lock(self.services, ctx):
+            return None
+        warning_count = len(ctx.warnings)
+        try:
+            cached, params = await self._plan_any(ctx, padded.statement, ())
+            # A listed shape recurs, so it also gets the plan for its own lengths.
+            if padded.last_params <= cached.repeatable_params and not ctx.client.is_background:
+                return cached, params
+        except MySQLError:
+            if ctx.kill_query:
+                raise  # for other errors, plan the original statement to get the right message
+        del ctx.warnings[warning_count:]
+        return None
+
+    async def _plan_any(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        # Only `plan` knows the types of user variables.
+        if self._is_expensive(statement) or (ctx.client.is_background and not _list_variable_types(ctx, statement)):
+            return await self.plan_in_thread(ctx, statement, levels)
+        return self.plan(ctx, statement, levels)
+
+    def plan(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        """Return a statement's plan and its literals in the plan's order. `levels` are its folded nesting levels.
+
+        Raises:
+            MySQLError: 1064, 1146 or any other planning error.
+        """
+        if statement.type not in PARAMETERIZED_STATEMENTS:
+            plan_ctx = self._begin_plan(ctx, statement, ())
+            return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx, ctx), None), plan_ctx.params
+        shape = parameterize(statement)
+        variables = _list_variable_types(ctx, statement)
+        key = (shape.key, shape.rewrites_literals, levels, statement.into, self._describe_state(ctx), *variables)
+        key += _list_checked_types(ctx, statement)
+        cached = self._find_plan(ctx, key, shape.params, statement)
+        if cached is None:
+            plan_ctx = self._begin_plan(ctx, statement, shape.params)
+            plan_ctx.typed_variables = statement.typed_variables.union(name.lower() for name, _ in variables)
+            cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx, ctx), key)
+            if variables:
+                cached.plan.cacheable = False  # The keys of the other caches lack the types.
+        return cached, shape.params
+
+    async def split_in_thread(self, ctx: SessionContext, sql: str, mode: SqlMode | None = None) -> list[Statement]:
+        """Split long SQL text according to `mode`, which defaults to the session's sql_mode."""
+        mode = ctx.settings.sql_mode if mode is None else mode
+        return await self._threads.run(ctx, len(sql), partial(split_in_mode, sql, mode, self.catalog.engine_version))
+
+    async def read_statement(self, ctx: SessionContext, sql: str, mode: SqlMode) -> Statement:
+        """Tokenize a text of any length. Raises 1064 or 1065 unless it has exactly one statement."""
+        is_long = len(sql) > LONG_SQL_THRESHOLD
+        found = (
+            await self.split_in_thread(ctx, sql, mode)
+            if is_long
+            else split_in_mode(sql, mode, self.catalog.engine_version)
+        )
+        if len(found) != 1:
+            raise mysql_error(ER.EMPTY_QUERY) if not found else syntax_error(found[1].text, 0)
+        return found[0]
+
+    async def bind_in_thread(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
+        chars = sum([len(value) for value in values if isinstance(value, _STRING_TYPES)])
+        return await self._threads.run(ctx, chars, partial(bind, statement, values))
+
+    def _is_expensive(self, statement: Statement) -> bool:
+        """Return True if planning the statement would block the event loop for too long."""
+        if len(statement.tokens) > TOKEN_THRESHOLD or max(len(statement.text), statement.length) > LONG_SQL_THRESHOLD:
+            return True
+        views = self._engine.catalog.views
+        if views is not self._views:
+            self._views, self._long_views = views, find_long_views(views.values(), _LONG_VIEW_THRESHOLD)
+        names = self._long_views
+        return bool(names) and any([lower_for_search(token.strip("`")) in names for token in statement.tokens])
+
+    async def plan_in_thread(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        """Plan an expensive statement in a worker thread, retrying if something that it uses changes meanwhile."""
+        chars = statement.length
+        shape = None
+        key: PlanKey | None = None
+        if statement.type in PARAMETERIZED_STATEMENTS:
+            shape = await self._threads.run(ctx, chars, partial(_parameterize_and_hash, statement))
+        for _ in range(MAX_REPLANS):
+            environment = self.environment(ctx)
+            if shape is not None:
+                key = (shape.key, shape.rewrites_literals, levels, statement.into, self._describe_state(ctx))
+                key += _list_checked_types(ctx, statement)
+                cached = self._find_plan(ctx, key, shape.params, statement)
+                if cached is not None:
+                    return cached, shape.params
+            plan_ctx = self._begin_plan(ctx, statement, () if shape is None else shape.params)
+            plan_ctx.typed_variables = statement.typed_variables
+            plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx, ctx))
+            if self.environment(ctx) == environment and plan_ctx.dependencies.is_current():
+                return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
+
+    def _find_plan(
+        self, ctx: SessionContext, key: PlanKey, params: Sequence[Value], statement: Statement
+    ) -> CachedPlan | None:
+        """Return a plan that all sessions share, or else one for the session's own temporary tables."""
+        temporary = ctx.temporary.tables
+        cached = self._plans.get(key, params, statement, temporary)
+        if cached is None and temporary:
+            return self._plans.get((*key, ctx.connection_id), params, statement, temporary)
+        return cached
+
+    def _begin_plan(self, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> PlanContext:
+        """Return a context that records what the plan depends on."""
+        plan_ctx = self.context(ctx, statement.text, params)
+        plan_ctx.dependencies = Dependencies(self._engine)
+        if statement.type in PARAMETERIZED_STATEMENTS or statement.type == "SET":
+            plan_ctx.catalog = track_lookups(self._engine.catalog, plan_ctx.dependencies, ctx.temporary.tables)
+        else:  # these planners also read the engine's catalog, and derive new ones
+            plan_ctx.dependencies.add_catalog(self._engine.catalog)
+        return plan_ctx
+
+    def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: PlanKey | None) -> CachedPlan:
+        """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
+        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use, dependencies=plan_ctx.dependencies)
+        cached.scans_table, cached.hint_warnings = plan_ctx.scans_table, plan_ctx.hint_warnings
+        if key is None or plan_ctx.single_use:
+            return cached
+        headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
+        if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
+            # Adapting the columns to each execution would take time for every item of a long list.
+            plan_ctx.pinned_params.update(list_used_params(headings, plan.columns or ()))
+            headings = {}
+        plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
+        cached.follows_text, cached.headings = not plan_ctx.rewrites_literals, headings
+        cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
+        cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
+        cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
+        cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
+        if plan.cacheable:
+            cached.size_bytes = plan_ctx.plan_bytes + measure((cached.needs, cached.dependencies, cached.spelling))
+            cached.services = self.services
+            if cached.dependencies.uses_temporary:
+                key = (*key, plan_ctx.ctx.connection_id)
+            self._plans.put(key, plan_ctx.params, plan_ctx.pinned_params, cached, plan_ctx.sized_params)
+        return cached
+
+    def context(self, ctx: SessionContext, text: str, params: Sequence[Value]) -> PlanContext:
+        """Return a planning context for the statement `text`."""
+        catalog = ctx.overlay_temporary_tables(self._engine.catalog)
+        plan_ctx = PlanContext(
+            catalog, ctx.database, ctx, self._engine, self.services, text, params, needs=RequiredPrivileges()
+        )
+        if self.services.variables.global_value("log_queries_not_using_indexes"):
+            plan_ctx.bound_queries = []
+        return plan_ctx
+
+    def check_privileges(self, ctx: SessionContext, cached: CachedPlan) -> None:
+        """Raise 1142 or a similar error if the session's user or a view's definer lacks a required privilege.
+
+        The privileges also go into the statement's record, where they identify the tables that it uses. An XA
+        transaction that is no longer active may use none (1399).
+        """
+        if cached.scans_table and ctx.statement.running is not None:
+            ctx.statement.running.scans_table = True
+        if not cached.needs:
+            return
+        if ctx.xa is not None and any(uses_tables(required.privileges) for required in cached.needs):
+            statements.check_xa_active(ctx.xa)
+        if ctx.statement.running is not None:
+            for required in cached.needs:
+                ctx.statement.running.privileges |= required.privileges
+        check_key = (ctx.user.user, ctx.user.host, ctx.roles, self._engine.catalog.version)
+        if check_key in cached.allowed_for:
+            return
+        privileges.check_required(self._engine.catalog, ctx, cached.needs)
+        if len(cached.allowed_for) >= MAX_CACHED_CHECKS:
+            cached.allowed_for.clear()  # most entries are for older catalog versions
+        cached.allowed_for.add(check_key)
+
+
+def _list_variable_types(ctx: SessionContext, statement: Statement) -> list[tuple[str, object]]:
+    """Return the name and type of a query's user variables. Those from INTO on are left out, since INTO only writes."""
+    if statement.type != "SELECT" or "@" not in statement.text or statement.typed_variables:
+        return []
+    tokens = takewhile(lambda token: token.upper() != "INTO", statement.tokens)
+    names = [token[1:] for token in tokens if token.startswith("@") and token[1:].isidentifier()]
+    return [(name, t) for name in names if (t := find_variable_type(ctx.user_variables.get(name.lower()))) is not None]
+
+
+def _list_checked_types(ctx: SessionContext, statement: Statement) -> tuple[Hashable, ...]:
+    """Return the part of a plan's key for `Statement.typed_variables`."""
+    values = ctx.user_variables
+    names = sorted(statement.typed_variables)
+    return tuple([(name, name in values, find_variable_type(values.get(name))) for name in names])
+
+
+def _parameterize_and_hash(statement: Statement) -> Fingerprint:
+    shape = parameterize(statement)
+    hash(shape.key)  # the string caches its hash, which saves the event loop the work
+    return shape
+
+
+def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext, ctx: SessionContext) -> Plan:
+    """Build and count a plan. `shape` is the parameterized statement, or None if it has a hand-written parser."""
+    if shape is None:
+        return _run_planner(None, statement, plan_ctx)
+    with plan_ctx.services.planning_counters.measure(is_background=ctx.client.is_background):
+        return _run_planner(shape, statement, plan_ctx)
+
+
+def _run_planner(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext) -> Plan:
+    with privileges.mask_planning_errors(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs):
+        if shape is None:
+            return plan_text(statement, plan_ctx)
+        plan_ctx.single_use = len(shape.tokens) > _MAX_CACHED_TOKENS
+        plan_ctx.inlined_params = None if plan_ctx.single_use else set()
+        with plan_ctx.planning():
+            plan = plan_parameterized(shape, statement, plan_ctx)
+            queries, plan_ctx.bound_queries = plan_ctx.bound_queries, None
+            if queries:
+                row_context = RowContext.from_plan(plan_ctx)
+                plan_ctx.scans_table = any(scans_table(*query, row_context) for query in queries)
+    if plan.cacheable and not plan_ctx.single_use:
+        release_snapshot(plan_ctx.catalog, plan_ctx.engine)
+        plan_ctx.plan_bytes = detach_and_measure(
+            plan, plan_ctx.pinned_params | (plan_ctx.inlined_params or set()), plan_ctx.services
+        )
+    return plan

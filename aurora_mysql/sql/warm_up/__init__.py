@@ -1,0 +1,1 @@
+"""Plans and compiles statements before any client sends them."""
