@@ -44,7 +44,7 @@ from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.catalog_codec import decode_catalog
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, Row
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util import system_memory
 from aurora_mysql.util.formats import Formats

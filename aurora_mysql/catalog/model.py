@@ -135,7 +135,7 @@ class Index:
 
     @property
     def columns(self) -> tuple[str, ...]:
-        return tuple(p.column for p in self.parts)
+        return tuple([part.column for part in self.parts])
 
     @property
     def declared_unique(self) -> bool:

@@ -12,8 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from aurora_mysql.sql.functions import parameters
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.registry import Function, Volatility
+from aurora_mysql.sql.functions.registry import FUNCTIONS, Function, Volatility
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,8 +27,8 @@ from aurora_mysql.engine.transaction.locking import acquire_lock, get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.redo.record import Commit, Row
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.bootstrap import bootstrap
 from tests.support.memory_log import MemoryLog
 
 OPTIONS = EngineOptions(memory_limit_bytes=256 << 20, duckdb_threads=1, query_threads=2, lock_wait_timeout_s=5.0)

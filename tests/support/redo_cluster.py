@@ -16,8 +16,8 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.redo.stream import RedoStreamServer
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.quorum.layout import Record, VolumeOptions, default_layout
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import Volume, create_volume

@@ -17,9 +17,9 @@ from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.codec import CommitAssembler
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.quorum.layout import Record
 from tests.support.engine_world import MemoryVolume
 from tests.support.schema_session import SchemaSession

@@ -15,6 +15,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.transaction.cardinality import Cardinalities
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.plan import PlanContext
@@ -28,7 +29,6 @@ from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
 from aurora_mysql.sql.context.statistics.planning_counters import PlanningCounters
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
-from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.statements.ddl.statements import plan_schema_change
 from aurora_mysql.sql.statements.dispatch.planners import plan_text

@@ -34,12 +34,12 @@ from aurora_mysql.catalog.model import CatalogDelta, Database
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.result import Ok, ResultSet
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.engine_world import OPTIONS, MemoryVolume

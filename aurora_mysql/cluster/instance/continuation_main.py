@@ -21,7 +21,7 @@ from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.materialise import replay, start_replay_process
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.errors import StorageError
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
 from aurora_mysql.storage.cache.upload import upload_checkpoint

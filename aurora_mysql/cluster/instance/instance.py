@@ -50,11 +50,11 @@ from aurora_mysql.query_logs.service import QueryLogs
 from aurora_mysql.replication.service import Replication
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.routing.read_offload import ReadOffloadClient, ReadServer
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.events.scheduler import EventScheduler
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn

@@ -16,7 +16,7 @@ from aurora_mysql.binlog.source_rules import (
     fingerprint_postgresql_type,
 )
 from aurora_mysql.catalog.model import Catalog, Column, ForeignKey, Table
-from aurora_mysql.sql.functions.builtins import select_names
+from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression, referenced_columns
 
 _TIME_ZONE_FUNCTIONS = select_names(lambda function: function.reads_time_zone)

@@ -12,10 +12,10 @@ from aurora_mysql.catalog.values.wide_decimal import is_wide, round_to_scale
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import to_session_time
-from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.parse.tokens.statement import to_literal
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
 
 
 def to_column_literal(column: Column, value: Value, ctx: SessionContext) -> exp.Expression:

@@ -11,6 +11,7 @@ from operator import attrgetter
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.bind.scope import split_name
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH, ColumnNameTemplate, Spelling
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
@@ -71,7 +72,7 @@ class ColumnNames:
     def _full_name(self, select: exp.Expression, position: int, node: exp.Expression) -> str:
         node = named_part(node)
         if isinstance(node, exp.Column):
-            return str(node.name)
+            return split_name(node)[0]
         if isinstance(node, exp.Introducer) and isinstance(node.expression, exp.Literal):
             node = node.expression
         if isinstance(node, exp.Literal) and node.is_string:
@@ -163,6 +164,8 @@ def named_part(item: exp.Expression) -> exp.Expression:
     inner = item
     while isinstance(inner, exp.Paren):
         inner = inner.this
+    if inner is item:
+        return item
     is_call = isinstance(inner, exp.Column) and not inner.table and inner.name.upper() in BARE_FUNCTIONS
     return inner if isinstance(inner, _NAMED) and not is_call else item
 

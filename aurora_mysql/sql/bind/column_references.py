@@ -12,7 +12,7 @@ from aurora_mysql.sql.bind.grouped_values import check_grouping
 from aurora_mysql.sql.bind.names import find_column
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
-from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read
+from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read, split_name
 from aurora_mysql.sql.bind.select_aliases import try_bind_alias
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.bound_tree.expressions import Expr
@@ -28,23 +28,24 @@ def _is_listed(column: RelationColumn, scope: Scope) -> bool:
     """Return True if a grouped query selects a column or groups by it."""
     is_selected = any(e.origin is column or e.name == column.name for e in scope.aliases.values())
     is_starred = any(other is column for _, _, other in scope.entries)
-    return is_selected or is_starred or (scope.group is not None and scope.group.has(column))
+    return is_selected or is_starred or (scope.group is not None and column in scope.group.columns)
 
 
 @binds(exp.Column)
 def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> Expr:
-    if isinstance(node.this, exp.Star):
+    if isinstance(node.args["this"], exp.Star):
         raise mysql_error(ER.PARSE_ERROR, "*", 1)
-    context, name, table = binder.context, node.name, node.table
-    if is_bare_call(node) or (is_bare_word(node) and find_column(context, node, scope) is None):
+    context = binder.context
+    name, table, _ = split_name(node)
+    if is_bare_word(node) and (is_bare_call(node) or find_column(context, node, scope) is None):
         with context.plan_ctx.needs.use_context(get_security_context(node)):
             return bind_call(binder, FUNCTIONS[name.lower()], [])
     if not table and scope.alias_first and not scope.aggregate_depth and name.lower() in scope.aliases:
         column = None if scope.group is None or not scope.group.nodes else scope.find(name, "", "")
-        if column is None or scope.group is None or not scope.group.has(column):
+        if column is None or scope.group is None or column not in scope.group.columns:
             return _read_alias(name, scope)
         named = named_part(scope.items[name.lower()]) if name.lower() in scope.items else None
-        if not isinstance(named, exp.Column) or scope.find(named.name, named.table, named.db) is not column:
+        if not isinstance(named, exp.Column) or scope.find(*split_name(named)) is not column:
             context.plan_ctx.ctx.warn(
                 "Warning", ER.NON_UNIQ_ERROR, mysql_error(ER.NON_UNIQ_ERROR, name, scope.clause).message
             )
@@ -65,7 +66,13 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> Expr:
     if is_hidden and owner is scope and scope.parent is not None and not _is_listed(column, scope):
         column, owner = find_column(context, node, scope.parent) or resolved
     group = scope.group
-    if owner is not scope and group is not None and group.rollup and group.has(column) and not scope.aggregate_depth:
+    if (
+        owner is not scope
+        and group is not None
+        and group.rollup
+        and column in group.columns
+        and not scope.aggregate_depth
+    ):
         return group.columns[column]
     new_row = None
     if binder.state is not None and owner is binder.state.scope:

@@ -19,9 +19,10 @@ def bind_column(context: BindContext, column: RelationColumn, new_row: Source | 
     if column.column is not None and _PLACEHOLDER.search(column.name):
         raise mysql_error(ER.WRONG_COLUMN_NAME, column.name)
     e: Expr = _make_reference(column, new_row)
-    if column.is_padded(context.settings) and new_row is None:
+    declared = "" if column.type.declared is None else column.type.declared.name
+    if declared == "char" and column.is_padded(context.settings) and new_row is None:
         e = Expr(column.type, (e,), origin=column)
-    elif column.is_converted_from_utc(context.settings):
+    elif declared == "timestamp" and column.is_converted_from_utc(context.settings):
         e = LocalTime(column.type, (e,), origin=column)
     e.operation = "column"
     e.name = column.name

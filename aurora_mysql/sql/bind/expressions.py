@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind import column_references  # noqa: F401
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.builtins import bind_call, bind_function
+from aurora_mysql.sql.bind.functions.calls import bind_call, bind_function
 from aurora_mysql.sql.bind.functions.intervals import bind_interval
 from aurora_mysql.sql.bind.functions.nested_calls import bind_nested_call, is_nested_call
 from aurora_mysql.sql.bind.grouped_values import find_grouped
@@ -33,8 +33,8 @@ from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
-from aurora_mysql.sql.functions.builtins import find_function, select_names
 from aurora_mysql.sql.functions.column_coercion import is_internal_call
+from aurora_mysql.sql.functions.lookup import find_function, get_properties
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
 from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS
 from aurora_mysql.sql.parse.tokens.keywords import word_set
@@ -43,12 +43,8 @@ _SYMBOLS = {
     "add": "+", "sub": "-", "neg": "-", "mul": "*", "div": "/", "mod": "%", "intdiv": "DIV",
     "lt": "<", "lte": "<=", "gt": ">", "gte": ">=", "bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^",
 }  # fmt: skip
-#: MySQL refuses a geometry as an operand of these.
-_NUMERIC_OPERATIONS = {
-    *_SYMBOLS,
-    *word_set("avg between max min std sum"),
-    *select_names(lambda function: function.refuses_geometry),
-}
+#: MySQL refuses a geometry as an operand of these operators and aggregates.
+_NUMERIC_OPERATIONS = _SYMBOLS.keys() | word_set("avg between max min std sum")
 
 
 class ExpressionBinder:
@@ -65,9 +61,7 @@ class ExpressionBinder:
         """Bind one scalar expression. Raises the error that MySQL reports for it, or 1235 if it is unsupported."""
         literal_count = self._literal_count
         if scope.group is None or scope.aggregate_depth or (e := find_grouped(self.context, node, scope)) is None:
-            if (rule := RULES.get(type(node))) is None:
-                raise unsupported(node.sql(dialect="mysql")[:64])
-            e = rule(self, node, scope)
+            e = RULES.get(type(node), _bind_syntax_function)(self, node, scope)
         self.context.node_count += 1
         self._literal_count += e.has_literals
         e.has_literals = self._literal_count > literal_count
@@ -84,7 +78,8 @@ class ExpressionBinder:
         context = self.context
         if operands[0].type.literal_charset and (conflict := find_literal_mix(e)):
             context.warn_extension(conflict)
-        if e.operation in _NUMERIC_OPERATIONS and any(one.type.is_geometry for one in operands):
+        is_numeric = e.operation in _NUMERIC_OPERATIONS or get_properties(e.operation).refuses_geometry
+        if is_numeric and any([one.type.is_geometry for one in operands]):
             context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, _SYMBOLS.get(e.operation, e.operation)))
         may_mix = (context.may_mix_strings or e.type.conflict) and len(operands) > 1
         if may_mix and (error := find_refused_mix(e, context.settings.character_set_connection)):
@@ -107,8 +102,7 @@ class ExpressionBinder:
 
 def _note_numeric_placeholders(plan_ctx: PlanContext, node: Expr) -> None:
     """Record the placeholders among a node's operands whose siblings are all numbers, as MySQL's PREPARE does."""
-    function = FUNCTIONS.get(node.operation)
-    if not isinstance(node, BoundCase | BoundArithmetic) and (function is None or not function.unifies_types):
+    if not isinstance(node, BoundCase | BoundArithmetic) and not get_properties(node.operation).unifies_types:
         return
     operands = node.results if isinstance(node, BoundCase) else node.operands
     others = [e for e in operands if not e.is_placeholder and e.type.kind != "null"]
@@ -122,7 +116,6 @@ def _note_numeric_placeholders(plan_ctx: PlanContext, node: Expr) -> None:
 binds(exp.Paren, exp.Alias)(lambda binder, node, scope: binder.bind(node.this, scope))
 binds(exp.Count, exp.GroupConcat)(bind_aggregate)
 binds(exp.Window)(bind_window)
-binds(*SYNTAX_FUNCTIONS)(lambda binder, node, scope: bind_function(binder, SYNTAX_FUNCTIONS[type(node)], node, scope))
 
 
 @binds(exp.Add, exp.Sub)
@@ -177,3 +170,9 @@ def _bind_qualified_call(binder: Binder, node: exp.Dot, scope: Scope) -> Expr:
     if not isinstance(node.expression, exp.Anonymous) or not isinstance(node.this, exp.Identifier):
         raise unsupported(node.sql(dialect="mysql")[:64])
     return bind_stored_call(binder, node.expression, scope, node.this.name)
+
+
+def _bind_syntax_function(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
+    if (function := SYNTAX_FUNCTIONS.get(type(node))) is None:
+        raise unsupported(node.sql(dialect="mysql")[:64])
+    return bind_function(binder, function, node, scope)

@@ -6,7 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name
+from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name, split_name
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
@@ -43,7 +43,7 @@ def find_named_column(node: exp.Expression, scope: Scope) -> RelationColumn | No
     if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star) or is_bare_call(node):
         return None
     try:
-        return scope.find(node.name, node.table, node.db)
+        return scope.find(*split_name(node))
     except MySQLError:
         return None  # The name is ambiguous. Binding reports that, unless it belongs to a subquery or a join.
 
@@ -73,6 +73,7 @@ def check_grouping(e: Expr, owner: Scope, node: exp.Column | None = None) -> Exp
     if group is None or owner.aggregate_depth:
         owner.has_ungrouped_reads |= owner.accepts_aggregate
         return e
+    assert column is not None
     value = GroupedColumn(e.type, (e,), operation="grouped_column", block=owner.block, name=e.name)
     if column in group.redundant:
         value.origin = column

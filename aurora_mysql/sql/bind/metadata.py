@@ -43,6 +43,7 @@ def set_origin(out: OutputColumn, e: Expr, group: Grouping | None, *, is_materia
     source = None if out.column is None or out.table is None else (out.column, out.table)
     inner = e.origin.computed_by if e.origin is not None and value.operation == "derived" else None
     if inner is not None and inner.is_complete:
+        assert e.origin is not None and e.origin.relation is not None
         source, is_materialized = inner.source, is_materialized or inner.is_materialized
         out.alias = e.origin.relation.shown_alias
     out.origin = ColumnOrigin(

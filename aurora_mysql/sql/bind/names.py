@@ -1,4 +1,4 @@
-"""Resolves the names of columns in nested scopes, and the integers that stand for select items."""
+"""Resolves the names of columns and interval units, and the integers that stand for select items."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.column_names import unparenthesized_name
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.scope import Scope, record_column_read
+from aurora_mysql.sql.bind.scope import Scope, record_column_read, split_name
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.functions.aggregates import is_aggregate
 from aurora_mysql.sql.parse.meta_keys import PARAM
+from aurora_mysql.sql.parse.tokens.keywords import INTERVAL_UNITS
 
 
 def find_owner(context: BindContext, node: exp.Expression, scope: Scope) -> Scope:
@@ -30,16 +31,17 @@ def find_owner(context: BindContext, node: exp.Expression, scope: Scope) -> Scop
 
 
 def find_column(context: BindContext, node: exp.Column, scope: Scope) -> tuple[RelationColumn, Scope] | None:
+    name, table, database = split_name(node)
     current: Scope | None = scope
     while current is not None:
         clause, current.clause = current.clause, scope.clause
         try:
-            column = current.find(node.name, node.table, node.db)
-            if column is None and (bare := unparenthesized_name(node.name)) is not None:
-                column = current.find(bare, node.table, node.db)
+            column = current.find(name, table, database)
+            if column is None and (bare := unparenthesized_name(name)) is not None:
+                column = current.find(bare, table, database)
                 # This fallback applies only to derived tables, not to tables and views.
                 column = None if column and column.relation and column.relation.database else column
-            if column is None and node.name.lower() == "_rowid":
+            if column is None and name.lower() == "_rowid":
                 column = _find_row_id(node, current)
         finally:
             current.clause = clause
@@ -78,3 +80,11 @@ def position_of(context: BindContext, node: exp.Expression, count: int, clause: 
     if not 1 <= number <= count:
         raise mysql_error(ER.BAD_FIELD_ERROR, node.this, clause)
     return number - 1
+
+
+def unit_name(node: exp.Expression) -> str:
+    """Return the interval unit that `node` names. Raises 1064 for an unknown one."""
+    name = str(node.name).upper().removeprefix("SQL_TSI_")
+    if name not in INTERVAL_UNITS:
+        raise mysql_error(ER.PARSE_ERROR, node.name, 1)
+    return name

@@ -74,7 +74,7 @@ def describe_item(name: str, e: Expr, *, merged: bool = False) -> OutputColumn:
 
 def bind_item(e: Expr, out: OutputColumn) -> Expr:
     """Convert a select item for which `describe_item` has returned `out`."""
-    if out.type is e.type and not e.type.hides_digits:
+    if out.type is e.type:
         return e
     return relabel(make_displayed(e) if out.type.display_scale is None else e, out.type)
 

@@ -90,10 +90,6 @@ class Grouping:
     #: ONLY_FULL_GROUP_BY applies.
     strict: bool = True
 
-    def has(self, column: RelationColumn) -> bool:
-        """Return True if GROUP BY lists this column."""
-        return column in self.columns
-
 
 @dataclass(slots=True, eq=False)
 class Scope:
@@ -165,35 +161,29 @@ class Scope:
 
     def find(self, name: str, table: str, database: str) -> RelationColumn | None:
         """Look up a column in this scope only, not in its parents. Raises 1052 if it is ambiguous."""
-        column = self._find(name, table, database)
-        if self.found is not None and column is not None:
-            self.found.add(column)
-        return column
-
-    def _find(self, name: str, table: str, database: str) -> RelationColumn | None:
         lowered = name.lower()
-        if not table:
-            merged = self.merged.get(lowered)
-            if merged is not None:
-                if sum(column.name.lower() == lowered for column in self.star) > 1:  # also in a table outside USING
-                    raise mysql_error(ER.NON_UNIQ_ERROR, name, self.clause)
-                return merged
         matches = []
-        for relation in self.relations:
+        if not table and (merged := self.merged.get(lowered)) is not None:
+            if sum(column.name.lower() == lowered for column in self.star) > 1:  # also in a table outside USING
+                raise mysql_error(ER.NON_UNIQ_ERROR, name, self.clause)
+            matches.append(merged)
+        for relation in () if matches else self.relations:
             if table and relation.alias.lower() != table.lower():
                 continue
             if database and relation.database != database:
                 continue
             if table and relation.alias != table and self._has_exact_alias(table, name):
                 continue
-            column = relation.find(name)
-            if column is not None:
+            if (column := relation.find(name)) is not None:
                 matches.append(column)
-        if len(matches) > 1 and not table and not self.aggregate_depth and self.clause in _SEE_SELECT_LIST:
-            return self._choose_column(name, matches)
+        column = matches[0] if matches else None
         if len(matches) > 1:
-            raise mysql_error(ER.NON_UNIQ_ERROR, f"{table}.{name}" if table else name, self.clause)
-        return matches[0] if matches else None
+            if table or self.aggregate_depth or self.clause not in _SEE_SELECT_LIST:
+                raise mysql_error(ER.NON_UNIQ_ERROR, f"{table}.{name}" if table else name, self.clause)
+            column = self._choose_column(name, matches)
+        if self.found is not None and column is not None:
+            self.found.add(column)
+        return column
 
     def _has_exact_alias(self, table: str, name: str) -> bool:
         """Return True if a visible table that is spelled exactly like `table` has the column `name`.
@@ -206,7 +196,7 @@ class Scope:
 
     def _choose_column(self, name: str, matches: list[RelationColumn]) -> RelationColumn | None:
         """Resolve a name in GROUP BY or HAVING that several tables have. Return None if it is a select alias."""
-        chosen = [column for column in matches if self.group is not None and self.group.has(column)]
+        chosen = [column for column in matches if self.group is not None and column in self.group.columns]
         if not chosen and self.alias_first and name.lower() in self.aliases:
             return None
         if not chosen:
@@ -227,6 +217,15 @@ def record_column_read(plan_ctx: PlanContext, relation: Relation | None, *names:
         if clause != "field list":
             privilege = ("SELECT", *privilege[1:])
         plan_ctx.needs.add_columns(privilege, names, actor)
+
+
+def split_name(node: exp.Expression) -> list[str]:
+    """Return the name, the table and the database of a column or table. sqlglot's properties are much slower."""
+    parts = []
+    for key in ("this", "table", "db"):
+        part = node.args.get(key)
+        parts.append(part.args["this"] if type(part) is exp.Identifier else "" if part is None else node.text(key))
+    return parts
 
 
 def display_name(node: exp.Column) -> str:

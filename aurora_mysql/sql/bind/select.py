@@ -27,7 +27,7 @@ from aurora_mysql.sql.bound_tree.groups import Groups, make_group_term
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, RepeatedQuery
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
-from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.lookup import find_function
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.parse.trees import list_nodes

@@ -20,12 +20,13 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.calls import Invocation
 from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Constant, Expr, LocalTime, Parameter, SuppliedValue
 from aurora_mysql.sql.bound_tree.groups import BlockValue, GroupedColumn
+from aurora_mysql.sql.bound_tree.operators import ColumnConversion
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.bound_tree.queries import Select, SeparateQuery
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import SuppliedSource
-from aurora_mysql.sql.functions.builtins import select_names
+from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.dependencies import STATE, Dependencies, list_parts
@@ -39,8 +40,8 @@ STATEFUL_CALL = MetaKey[bool]("stateful_call")
 STATEFUL_READ = MetaKey[bool]("stateful_read")
 #: A key in the meta of a placeholder node: the `SuppliedValue` that it stands for.
 OUTER_VALUE = MetaKey[SuppliedValue]("outer_value")
-#: These operations evaluate only some of their operands.
-_LAZY_OPERATIONS = {"and", "or", "case", *select_names(lambda function: function.is_lazy)}
+#: These operators evaluate only some of their operands.
+_LAZY_OPERATORS = frozenset(("and", "or", "case"))
 #: The nodes of a subquery that read the enclosing query's row, with their bound nodes.
 OuterReads = Sequence[tuple[exp.Expression, Expr]]
 
@@ -130,15 +131,31 @@ class StatefulStatement:
             node = pending.pop()
             if node in seen or node in self.inputs.columns or isinstance(node, Constant | Parameter):
                 continue
-            seen.add(node)
             e, reads = None, dependencies.find(node)
             if isinstance(node, Expr) and STATE not in reads and not any(one is self.new_row for one, _ in reads):
                 e = node if node in self._nodes[is_grouped] else self._try_read_column(node, is_grouped=is_grouped)
             if e is None or not isinstance(node, Expr):
-                pending += list_parts(node)
+                seen.add(node)
+                for part in list_parts(node):
+                    if isinstance(part, Expr) and part.branch_scale is not None:
+                        self._expose_text(part, part.branch_scale.text)
+                    pending.append(part)
             else:
                 column = describe_item("", e, merged=True)
                 self.inputs.add(node, bind_item(e, column), column)
+
+    def _expose_text(self, e: Expr, text: ColumnRef | None) -> None:
+        """Let the row executor read the text of the branch that `e` chooses. For a column, that is the column `text`.
+
+        `e` stops being an input. The caller then adds its parts, or adds the column after its text, because the
+        program reads the inputs only up to the last one on which a number depends.
+        """
+        if text is not None:
+            if text in self.inputs.columns:
+                return
+            value = ColumnConversion(text.type, (e,), operation="for_column", target="string")
+            self.inputs.add(text, value, OutputColumn("", text.type))
+        self.inputs.columns.pop(e, None)
 
     def _try_read_column(self, value: Expr, *, is_grouped: bool) -> Expr | None:
         """Return the stored value if `value` is a column of the block."""
@@ -177,7 +194,8 @@ async def _read_batch(run: Run) -> object:
 
 def _needs_fallback(e: Expr) -> bool:
     """Return True if the row executor computes `e` from all its arguments, without an effect."""
-    if not e.operands or e.keeps_value or e.operation in _LAZY_OPERATIONS or isinstance(e, BlockValue):
+    is_lazy = e.operation in _LAZY_OPERATORS or get_properties(e.operation).is_lazy
+    if not e.operands or e.keeps_value or is_lazy or isinstance(e, BlockValue):
         return False
     return not (isinstance(e, Invocation) and e.is_stateful)
 

@@ -9,8 +9,8 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import GroupConcat
 from aurora_mysql.sql.bound_tree.operators import BoundCase
-from aurora_mysql.sql.functions.builtins import is_lazy
-from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS
+from aurora_mysql.sql.functions.lookup import get_properties
+from aurora_mysql.sql.functions.registry import ALL
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.type_rules.collations import find_literal_conflict
 
@@ -21,8 +21,7 @@ _SHOWN_BYTES = 6
 
 def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     """Return MySQL's error for the string operands of `e`, if their types and hexadecimal literals imply one."""
-    function = FUNCTIONS.get(e.operation)
-    if function is not None and (conversion := function.converts) is not None:
+    if (conversion := get_properties(e.operation).converts) is not None:
         t = e.args[conversion.to].type
         if t.kind != "string" or (e.operation == "field" and not all(arg.type.textual for arg in e.args)):
             return None
@@ -34,11 +33,10 @@ def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     explicit = [one for one in texts if one.operation == "collate"]
     if len(explicit) > 1 and explicit[0].type.charset == explicit[1].type.charset:
         return _find_conflict(explicit, "EXPLICIT", e.operation)
-    columns = [one for one in texts if one.origin is not None and one.origin.relation is not None]
-    columns = [one for one in columns if one.origin.relation.table is not None]
+    columns = [one for one in texts if one.origin and one.origin.relation and one.origin.relation.table]
     if e.type.conflict and len(columns) == len(texts) == 2 and texts[0].type.charset != texts[1].type.charset:
         return _find_conflict(columns, "IMPLICIT", e.operation)
-    is_choice = isinstance(e, BoundCase) or e.operation == "if" or is_lazy(e.operation)
+    is_choice = isinstance(e, BoundCase) or e.operation == "if" or get_properties(e.operation).is_lazy
     if explicit or not columns or is_choice or isinstance(e, GroupConcat):
         return None  # MySQL doesn't check the bytes of these operands.
     charsets = {one.type.charset for one in texts if one.type.collation}
@@ -47,7 +45,7 @@ def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
 
 def find_literal_mix(e: Expr) -> MySQLError | None:
     """Return MySQL's error for literals of incompatible character sets among the operands of `e`."""
-    conversion = FUNCTIONS[e.operation].converts if e.operation in FUNCTIONS else None
+    conversion = get_properties(e.operation).converts
     if conversion is not None and conversion.includes_literals:
         return None
     return find_literal_conflict(e.operands, e.operation)
@@ -68,7 +66,7 @@ def _list_combined(e: Expr) -> Sequence[Expr]:
         return e.results
     if isinstance(e, GroupConcat):
         return list(map(get_written, e.args[: e.width]))
-    combined = FUNCTIONS[e.operation].combines if e.operation in FUNCTIONS else _COMBINED.get(e.operation)
+    combined = _COMBINED.get(e.operation) or get_properties(e.operation).combines
     return () if combined is None else e.operands[combined]
 
 

@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.scope import Scope, split_name
 from aurora_mysql.sql.bound_tree.effects import NameSource, SystemTableUse
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
@@ -87,7 +87,7 @@ def _to_field(column: RelationColumn | None) -> _Field | None:
 def _find_field(node: exp.Expression, scope: Scope) -> _Field | None:
     node = _strip_binary(node)
     is_name = type(node) is exp.Column and node.name.lower() in _FIELDS
-    return _to_field(scope.find(node.name, node.text("table"), node.text("db"))) if is_name else None
+    return _to_field(scope.find(*split_name(node))) if is_name else None
 
 
 def _strip_binary(node: exp.Expression) -> exp.Expression:

@@ -165,7 +165,7 @@ def _order_rows(queries: StatementBinder, query: BoundSelect, targets: list[Targ
     is_ordered = bool(query.order) or (query.limit is not None and not is_join)
     if not is_ordered and len(relations) == len(targets) == 1:
         # InnoDB changes and locks the rows in the order of the index that finds them.
-        search = next(queries.planner.plan(query).loops.list_reads())[1].search
+        search = queries.planner.plan(query).loops.list_reads()[0][1].search
         is_ordered = (
             search is not None and len(search.scans) == 1 and not (search.index.is_primary or search.is_one_row)
         )

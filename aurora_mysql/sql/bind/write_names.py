@@ -13,7 +13,7 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.output import FILLED
-from aurora_mysql.sql.bind.scope import ResolvedNames, Scope
+from aurora_mysql.sql.bind.scope import ResolvedNames, Scope, split_name
 from aurora_mysql.sql.bind.statement import StatementBinder
 from aurora_mysql.sql.bound_tree.relations import Relation as Relation
 from aurora_mysql.sql.bound_tree.relations import RelationColumn as RelationColumn
@@ -124,7 +124,7 @@ class Names:
     def look_up(self, name: exp.Expression, scope: Scope | None = None) -> RelationColumn | None:
         """Search the added scopes, or `scope` and its parents, for a name that can only be a column. Raises 1052."""
         scope = scope or self._first
-        while (column := scope.find(name.name, name.text("table"), name.text("db"))) is None and scope.parent:
+        while (column := scope.find(*split_name(name))) is None and scope.parent:
             scope = scope.parent
         return column
 
@@ -152,7 +152,7 @@ class Names:
 
     def refuse_ambiguous(self, node: exp.Column, clause: str) -> None:
         """Raise 1052 if several of the added scopes have the name."""
-        Scope(relations=self.relations, clause=clause).find(node.name, node.table, node.db)
+        Scope(relations=self.relations, clause=clause).find(*split_name(node))
 
     @contextmanager
     def _binding(self) -> Iterator[None]:

@@ -8,6 +8,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.sql.bind.scope import split_name
 
 
 def bind_written_column(table: Table, name: str) -> Column:
@@ -29,9 +30,13 @@ def bind_inserted_columns(table: Table, names: Sequence[str]) -> list[Column]:
 
 def list_matches(name: exp.Expression, tables: Mapping[str, Table]) -> list[tuple[str, Column]]:
     """Return the columns that `name` can refer to among `tables`, each with the alias of its table."""
-    qualifier = name.text("table").lower()
-    found = ((alias, table.column(name.name)) for alias, table in tables.items() if qualifier in ("", alias.lower()))
-    return [(alias, column) for alias, column in found if column is not None and column.name != HIDDEN_KEY]
+    written, qualifier, _ = split_name(name)
+    matches = []
+    for alias, table in tables.items():
+        column = table.column(written) if qualifier.lower() in ("", alias.lower()) else None
+        if column is not None and column.name != HIDDEN_KEY:
+            matches.append((alias, column))
+    return matches
 
 
 def bind_assigned_column(name: exp.Expression, tables: Mapping[str, Table]) -> tuple[str, Column]:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Literal
 
-from aurora_mysql.sql.bound_tree.expressions import Expr, strip_labels
+from aurora_mysql.sql.bound_tree.expressions import Expr, Relabel, strip_labels
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -18,7 +18,14 @@ Target = Literal[
     "condition",
     "number",
     "double",
+    # The nearest BIGINT, and the 64 bits of the nearest integer. A string gives its leading integer.
+    "integer",
+    "bits",
+    # The nearest BIGINT, or 0 for a negative one.
+    "count",
     "text",
+    # The string that a document or a string column gets, which has all digits of a quotient.
+    "stored_text",
     "bytes",
     "json",
     "datetime",
@@ -94,8 +101,25 @@ def make_number(e: Expr) -> Expr:
     return e if e.type.numeric else Conversion(derive_number_type(e), (e,), target="number")
 
 
+def make_plain_number(e: Expr) -> Expr:
+    """Return a number whose text is only its digits, also for a BIT, a FLOAT or a value with a `BranchScale`."""
+    return Relabel(e.type, (e,)) if e.type.kind == "wide" else Conversion(derive_number_type(e), (e,), target="number")
+
+
 def make_double(e: Expr) -> Expr:
     return e if e.type.kind == "double" else Conversion(types.DOUBLE, (e,), target="double")
+
+
+def make_integer(e: Expr) -> Expr:
+    return e if e.type.kind == "int" else Conversion(types.INT, (e,), target="integer")
+
+
+def make_bits(e: Expr) -> Expr:
+    return Conversion(types.UINT, (e,), target="bits")
+
+
+def make_stored_text(e: Expr) -> Expr:
+    return Conversion(types.STRING, (e,), target="stored_text")
 
 
 def make_text(e: Expr) -> Expr:

@@ -15,7 +15,7 @@ from dataclasses import KW_ONLY, dataclass, replace
 from decimal import Decimal
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
-from aurora_mysql.sql.bound_tree.relations import Source
+from aurora_mysql.sql.bound_tree.relations import RelationColumn, Source
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import MISSING, Typed
@@ -44,6 +44,7 @@ class Expr(Typed):
     #: The node has the value of its first argument, perhaps under another type.
     keeps_value: bool = False
     branch_scale: BranchScale | None = None
+    origin: RelationColumn | None = None
     #: For a binary literal that is valid UTF-8, the same literal as a character string.
     as_text: Expr | None = None
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from aurora_mysql.sql.bound_tree.conversions import make_equality_key, make_sort_key
 from aurora_mysql.sql.bound_tree.expressions import Expr, find_stored_instant, get_written
@@ -12,12 +12,14 @@ from aurora_mysql.sql.bound_tree.relations import RelationColumn
 
 #: A frame with a longer distance has the same rows.
 MAX_FRAME_ROWS = 2**62
+#: In the order of the rows.
+FrameSide = Literal["PRECEDING", "CURRENT", "FOLLOWING"]
 
 
 class FrameEdge(NamedTuple):
-    """One end of a window frame. `side` is "PRECEDING", "CURRENT" or "FOLLOWING"."""
+    """One end of a window frame."""
 
-    side: str
+    side: FrameSide
     #: The distance from the current row as written, or None for UNBOUNDED and CURRENT ROW.
     distance: str | None = None
     #: For an INTERVAL, its unit, and its length in months and microseconds.
@@ -26,8 +28,7 @@ class FrameEdge(NamedTuple):
 
 
 class Frame(NamedTuple):
-    #: "ROWS" or "RANGE".
-    kind: str
+    kind: Literal["ROWS", "RANGE"]
     start: FrameEdge
     end: FrameEdge
 

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.parse.samples import Repetition
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.casts import CastTarget
+from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
+
+ArithmeticOperation = Literal["add", "sub", "mul", "div", "intdiv", "mod"]
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class BoundArithmetic(Expr):
     """An arithmetic operator, which converts its two arguments to numbers of `operand_types`."""
 
+    operation: ArithmeticOperation
     operand_types: tuple[SqlType, SqlType]
     #: It subtracts unsigned decimals, so a negative result is out of range.
     checks_sign: bool = False
@@ -70,6 +74,13 @@ class ListIn(Expr):
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
+class ShortListIn(Expr):
+    """IN with one list that is short enough for DuckDB to plan it like a list of constants."""
+
+    source: ListParameter
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
 class ListCase(Expr):
     """CASE with lists of keys and results. The arguments are the subject and the default."""
 
@@ -99,14 +110,14 @@ class RepeatedCall(Expr):
 class ColumnConversion(Expr):
     """Converts a value for a column, or for a stored function's parameter, whose type has the kind `target`."""
 
-    target: str
+    target: TypeKind
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class BoundCast(Expr):
-    """A "cast" to the node's type. `target` is the kind of that type, or "year" or "geometry"."""
+    """A "cast" to the node's type."""
 
-    target: str
+    target: CastTarget | Literal["geometry"]
     length: int | None = None
     #: The character set that the statement names.
     charset: str | None = None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from typing import Literal
 
 from aurora_mysql.sql.bound_tree.effects import SystemTableUse
 from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
@@ -13,6 +14,8 @@ from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import Source
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, Join
 from aurora_mysql.sql.parse.samples import Repetition
+
+SetOperator = Literal["union", "except", "intersect"]
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -141,9 +144,9 @@ class SeparateQuery(Select):
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class SetOperation(Query):
-    """A "union", "except" or "intersect" of branches with the same types. Only a union has more than two."""
+    """Combines branches with the same types. Only a union has more than two."""
 
-    operator: str
+    operator: SetOperator
     branches: Sequence[Query]
     #: DISTINCT applies to this many of the first branches.
     distinct_count: int = 0

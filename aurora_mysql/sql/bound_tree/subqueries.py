@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import Literal
 
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.queries import Select, SeparateQuery
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource
+
+#: IN, ANY, ALL, and the comparison with the only row.
+QueryOperation = Literal["in_query", "any", "all", "with_row"]
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -49,8 +53,9 @@ class RowItem(Subquery):
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class QueryComparison(Subquery):
-    """Compares the arguments with the rows of a query. Its `operation` is "in_query", "any", "all" or "with_row"."""
+    """Compares the arguments with the rows of a query."""
 
+    operation: QueryOperation
     operator: ComparisonOperator
     #: The comparison with one row of `source`, which reads the query. For "all", it has the opposite operator.
     test: Expr = field(compare=False)

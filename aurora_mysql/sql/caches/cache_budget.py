@@ -49,7 +49,7 @@ class CachedPlan:
     pinned_params: frozenset[int] = frozenset()
     sized_params: frozenset[int] = frozenset()
     numeric_placeholders: frozenset[int] = frozenset()
-    repeatable_params: frozenset[int] = frozenset()
+    listable_params: frozenset[int] = frozenset()
     size_bytes: int = 0
     #: The plan reads a whole table or index. Only `log_queries_not_using_indexes` makes planners find that out.
     scans_table: bool = False

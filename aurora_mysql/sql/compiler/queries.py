@@ -204,7 +204,8 @@ def _is_long(literal: Value) -> bool:
 
 def _estimate_bytes(queries: StatementBinder, query: Query) -> int:
     context = queries.context
-    tables = [*(source.table for source in context.table_sources), *(use.relation for use in context.relations)]
-    table_bytes = sum(_TABLE_BYTES + _COLUMN_BYTES * len(table.columns) for table in tables)
+    widths = [len(source.table.columns) for source in context.table_sources]
+    widths += [len(use.relation.columns) for use in context.relations]
+    table_bytes = _TABLE_BYTES * len(widths) + _COLUMN_BYTES * sum(widths)
     node_bytes = _NODE_BYTES * context.node_count + _OUTPUT_BYTES * max(queries.output_count, len(query.columns))
     return _QUERY_BYTES + table_bytes + node_bytes + len(context.plan_ctx.sql_text)

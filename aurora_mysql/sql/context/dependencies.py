@@ -45,7 +45,8 @@ class Dependencies:
     def look_up(self, catalog: Catalog, attribute: str, key: Hashable = None) -> object:
         """Return an attribute of `catalog`, or its entry for `key`, and depend on the result."""
         result = _read(catalog, attribute, key)
-        if not _is_same(self.found.setdefault((attribute, key), result), result):
+        earlier = self.found.setdefault((attribute, key), result)
+        if earlier is not result and not _is_same(earlier, result):
             self.expire()  # the parts of the plan have seen different definitions
         self._checked_catalog = None
         return result

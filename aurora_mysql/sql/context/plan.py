@@ -55,7 +55,7 @@ class PlanContext:
         sized_params: indexes of literals for which the plan depends on `measure_literal`, but not on the value.
         placeholders: the number of the ``?`` that a `BoundText` has replaced, by the index of that parameter.
         numeric_placeholders: the numbers of those whose context is numeric.
-        repeatable_params: indexes of the last values of IN lists whose comparisons convert nothing and never warn.
+        listable_params: indexes of the last values of the IN lists that a list parameter may replace.
         needs: the required privileges. Nested contexts share them; those of a run-time context are not checked.
         plan_bytes: the size of a cacheable plan.
         temporaries: objects whose cycles are broken after planning; see :meth:`planning`.
@@ -77,7 +77,7 @@ class PlanContext:
     sized_params: set[int] = field(default_factory=set)
     placeholders: Mapping[int, int] = field(default_factory=dict, kw_only=True)
     numeric_placeholders: set[int] = field(default_factory=set, kw_only=True)
-    repeatable_params: set[int] = field(default_factory=set, kw_only=True)
+    listable_params: set[int] = field(default_factory=set, kw_only=True)
     needs: RequiredPrivileges = field(kw_only=True)
     headings: dict[int, ColumnNameTemplate] = field(default_factory=dict)
     spelling: Spelling | None = field(default=None, kw_only=True)

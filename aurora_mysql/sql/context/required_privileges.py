@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.accounts import routine_level
@@ -56,6 +56,9 @@ class ContextPrivileges:
     columns: Mapping[Privilege, frozenset[str]]
 
 
+_SAME_CONTEXT = nullcontext()
+
+
 class RequiredPrivileges:
     """Collects the required privileges of one statement, including those of nested planners. `security_ctx` is the
     context in which names are currently resolved."""
@@ -65,11 +68,14 @@ class RequiredPrivileges:
         self._privileges: dict[SecurityContext, set[Privilege]] = {}
         self._columns: dict[SecurityContext, dict[Privilege, set[str]]] = {}
 
-    @contextmanager
-    def use_context(self, security_ctx: SecurityContext | None) -> Iterator[None]:
+    def use_context(self, security_ctx: SecurityContext | None) -> AbstractContextManager[None]:
         """Attribute the privileges recorded in the block to `security_ctx`. None keeps the current context."""
+        return _SAME_CONTEXT if security_ctx is None else self._switch_context(security_ctx)
+
+    @contextmanager
+    def _switch_context(self, security_ctx: SecurityContext) -> Iterator[None]:
         before = self.security_ctx
-        self.security_ctx = before if security_ctx is None else security_ctx
+        self.security_ctx = security_ctx
         try:
             yield
         finally:

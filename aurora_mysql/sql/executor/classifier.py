@@ -15,6 +15,7 @@ from aurora_mysql.catalog.engine_versions import EngineVersion
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
@@ -48,11 +49,8 @@ class Access(IntEnum):
 _INSTANCE_READS = list_keywords(Trait.INSTANCE_READ)
 _LOCAL = list_keywords(Trait.LOCAL)
 #: Reserved words that begin a write inside WITH or a stored function, and functions whose state is on the writer.
-_WRITE_WORDS = frozenset(
-    ("update", "delete", "call", "create", "drop", "lock", "kill", "outfile", "dumpfile", "uuid_short",
-     "get_lock", "release_lock", "release_all_locks", "is_free_lock", "is_used_lock",
-     "wait_for_executed_gtid_set", "source_pos_wait", "master_pos_wait")
-)  # fmt: skip
+_WRITE_WORDS = frozenset(("update", "delete", "call", "create", "drop", "lock", "kill", "outfile", "dumpfile"))
+_WRITE_WORDS |= select_names(lambda function: function.needs_writer)
 #: These are string functions when a parenthesis follows.
 _WRITE_WORDS_OR_FUNCTIONS = frozenset(("insert", "replace"))
 _WRITE_PAIRS = frozenset((("for", "share"), ("set", "password"), ("default", "role")))

@@ -1,1 +1,1 @@
-"""The built-in SQL functions."""
+"""The registry of functions, and what their declarations consist of. The functions themselves are in `builtins`."""

@@ -6,12 +6,12 @@ conversions happen inside the expression, through two internal calls: ``_of_colu
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Final, Literal, TypeVar
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
-from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.lookup import find_function
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.meta_keys import MetaKey
@@ -21,14 +21,15 @@ from aurora_mysql.sql.type_rules.result_coercion import BLOB_TYPES, SIZED_STRING
 from aurora_mysql.sql.type_rules.types import SqlType
 
 _Value = TypeVar("_Value")
+_Target = types.TypeKind | Literal["instant", "blob"]
 
 #: The meta keys of the two calls, for the value's column type and for the kind of the target column.
 _OF_COLUMN = MetaKey[ColumnType]("of_column")
-_FOR_COLUMN = MetaKey[str]("for_column")
+_FOR_COLUMN = MetaKey[_Target]("for_column")
 #: The target of a column or variable that is copied to a TIMESTAMP column.
-INSTANT = "instant"
+INSTANT: Final = "instant"
 #: The target of a column or variable that is copied to a BLOB column.
-BLOB = "blob"
+BLOB: Final = "blob"
 _NON_STRING_KINDS = types.NUMERIC | {"date", "datetime", "time"}
 _LITERALS = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var)
 
@@ -98,7 +99,7 @@ def needs_conversion(t: SqlType, target: str) -> bool:
     return target in ("string", "binary") and (has_display_form or (t.temporal and t.scale > 0))
 
 
-def target_of(node: exp.Expression) -> str | None:
+def target_of(node: exp.Expression) -> _Target | None:
     """Return the kind of the target column if `node` comes from `for_column`."""
     return _FOR_COLUMN.get(node)
 

@@ -1,6 +1,6 @@
 """Parameter types of built-in functions. Each accepts an argument of every type, as in MySQL.
 
-The conversions are in `bind/functions/calls.py` for the row executor and in `lower/duckdb/functions/calls.py`.
+The conversions are in `lower/rows/calls.py` for the row executor and in `lower/duckdb/calls.py`.
 """
 
 from __future__ import annotations

@@ -10,8 +10,8 @@ calls the function directly. Python defaults make arguments optional. A call cos
 functions also have an `opcode` of the row executor and an `sql` template. `declare` adds a function without a body.
 
 Other modules read the fields of `Function` instead of keeping lists of function names.
-What a declaration can't express is registered under the function's first name: checks and row forms in
-`bind/functions/`, and DuckDB's SQL in `lower/duckdb/functions/`.
+What a declaration can't express follows it, as a rule under the function's first name: `@binds_call` checks a call,
+`@defines` serves both lowerings, and `@row_rule` and `@lowers_call` each serve one.
 
 Look entries up through `builtins`, which imports every theme.
 """
@@ -166,6 +166,8 @@ class Function(ColumnRules):
     generated_column_exception: bool = False
     #: It is volatile because it returns a random value.
     is_random: bool = False
+    #: Its state is on the writer, so a statement that calls it is never routed to a reader.
+    needs_writer: bool = False
     #: It reads only what the binary log records: a statement's time, time zone and default database.
     is_replication_safe: bool = False
     #: The result depends on time zone settings, which may differ on a replica.
@@ -262,6 +264,7 @@ class CommonProperties(TypedDict, total=False):
     display_width: int | None
     charset: ResultCharset
     is_keyword: ByName
+    needs_writer: bool
     needs_constants: bool
     unifies_types: bool
     refuses_geometry: bool

@@ -37,6 +37,9 @@ _DIGEST_BATCH = 10_000
 LIST_PARAM = MetaKey[int]("listed")
 #: The meta key of an ``IN`` whose rows are one row of list parameters.
 ROW_LIST_PARAMS = MetaKey[bool]("listed_rows")
+#: The suffix of the kind of a short list parameter, and the meta key that marks its literal.
+SHORT_LIST = "short"
+IS_SHORT_LIST = MetaKey[bool]("is_short_list")
 
 #: The argument that holds a list parameter's digest. Without it, lists with the same first value would compare equal.
 _LIST_DIGEST = "all_values"
@@ -92,11 +95,12 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
             literals[position] = exp.Literal.number(variable[0])
             VARIABLE_PARAMETER.set(literals[position], (index, variable[1]))
             continue
-        is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index] in ("*s", "*m")
+        is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index][:2] in ("*s", "*m")
         literals[position] = literal = exp.Literal(this=literal_text(value), is_string=is_string)
         PARAM.set(literal, index)
         if isinstance(value, tuple):
             literal.args[_LIST_DIGEST] = _digest(value)
+            IS_SHORT_LIST.set(literal, fingerprint.kinds[index].endswith(SHORT_LIST))
             lists.append(literal)
     tokens = ["REPLACE", *fingerprint.tokens[1:]] if "REPLACE" in fingerprint.flags else fingerprint.tokens
     cursor = make_cursor(tokens, literals)

@@ -86,7 +86,7 @@ def _list_directions(search: Search) -> Iterator[Search]:
     """Yield a search, and if it is a backward one, the same with its ties in ascending order."""
     yield search
     declared = search.index.positions[: search.index.declared]
-    is_within = all(one.position in declared for one in search.list_restrictions())
+    is_within = all(one.position in declared for one in search.restrictions)
     if search.backwards and search.is_ordered and is_within and not search.index.is_primary:
         yield replace(search, tie_parts=len(declared))
 

@@ -7,6 +7,7 @@ program still tests its conditions on texts.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import filterfalse
 from typing import Literal
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
@@ -46,11 +47,13 @@ def is_anti_join(loop: Loop, merged: Merged) -> bool:
 def list_null_rejections(loop: Loop, search: Search, merged: Merged) -> list[Expr]:
     """Return the loop's tests `IS NOT NULL` of the column that follows the searched values in the index."""
     following = search.index.positions[len(search.only_range.prefix) :] if search.only_range else ()
+    if not following:
+        return []
 
     def rejects(test: Expr) -> bool:
         return isinstance(test, Not) and _find_null_tested(test.args[0], merged) == (loop.source, following[0])
 
-    return [one for one in loop.conditions if following and rejects(resolve(one, merged))]
+    return [one for one in loop.conditions if rejects(resolve(one, merged))]
 
 
 def list_implied(loop: Loop, search: Search, merged: Merged) -> set[Expr]:
@@ -68,7 +71,7 @@ def find_covering(
         return {position for owner, position in dependencies.find_all(nodes, merged) if owner is loop.source}
 
     implied, positions = list_implied(loop, search, merged), search.index.positions
-    needed = list_columns(one for one in evaluated if one not in implied)
+    needed = list_columns(filterfalse(implied.__contains__, evaluated))
     given = {one.position: one for one in search.only_range.prefix} if search.only_range else {}
     covering: Covering = {}
     for position in needed | list_columns(loop.filters):

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from aurora_mysql.sql.bound_tree.calls import BoundStoredCall, Invocation
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, ColumnRef, Expr, Unsupported
 from aurora_mysql.sql.bound_tree.groups import Block, BlockValue, GroupKey, OrderTerm
 from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
 from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListValues, MixedIn, RepeatedCall
+from aurora_mysql.sql.bound_tree.predicates import BinaryTest
 from aurora_mysql.sql.bound_tree.queries import Recursion, RepeatedQuery, Select, SetOperation
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
@@ -44,22 +45,34 @@ class Dependencies:
         self.replaced = replaced or {}
         #: The subqueries that count as constants although they have effects, and so must run only once.
         self.run_once: set[Query] = set()
-        self._known: dict[Expr | Query, Inputs] = {node: self._of_expr(one) for node, one in self.replaced.items()}
+        self._known: dict[Expr | Query, Inputs] = {}
+        for node, column in self.replaced.items():
+            self._known[node] = self._of_expr(column)
 
     def find(self, node: Expr | Query) -> Inputs:
         """Return the inputs of a node from outside itself."""
         inputs = self._known.get(node)
         if inputs is None:
-            inputs = self._known[node] = self._of_expr(node) if isinstance(node, Expr) else self._of_query(node)
+            inputs = self._of_expr(node) if isinstance(node, Expr) else self._of_query(node)
+            if isinstance(node, Expr) and node.branch_scale is not None and node.branch_scale.text is not None:
+                inputs |= self.find(node.branch_scale.text)  # A conversion to a string reads this column instead.
+            self._known[node] = inputs
         return inputs
 
     def find_all(self, nodes: Iterable[Expr | Query], merged: Merged | None = None) -> Inputs:
         """Return the inputs of several nodes, with the columns of `merged` tables replaced by their own inputs."""
-        inputs = _NONE.union(*map(self.find, nodes))
+        inputs: set[Input] = set()
+        for node in nodes:
+            if (known := self._known.get(node)) is not None:
+                inputs |= known
+            elif isinstance(node, ColumnRef) and node.branch_scale is None:
+                inputs.add((node.source, node.position))
+            elif not isinstance(node, BoundLiteral):
+                inputs |= self.find(node)
         while merged and (replaced := {one for one in inputs if one[0] in merged}):
             parts = [part for source, at in replaced for part in _define(merged[source], at)]  # type: ignore[index]
-            inputs = (inputs - replaced).union(*map(self.find, parts))
-        return inputs
+            inputs = (inputs - replaced) | self.find_all(parts)
+        return frozenset(inputs)
 
     def has_volatile_builtin(self, node: Expr | Query) -> bool:
         """Return True if `node` is volatile for another reason than its stored functions, such as RAND()."""
@@ -81,16 +94,15 @@ class Dependencies:
     def _of_expr(self, expr: Expr) -> Inputs:
         if isinstance(expr, ColumnRef):
             return frozenset(((expr.source, expr.position),))
-        if isinstance(expr, BoundLiteral):
-            return _NONE
         if expr.keeps_value:
             return self.find(expr.args[0])
-        if isinstance(expr, Subquery):
-            inputs = _NONE.union(*map(self.find, expr.args), *map(self._of_subquery, _list_queries(expr)))
-        elif isinstance(expr, BlockValue):
+        if isinstance(expr, BinaryTest):
+            return self.find_all(expr.args)
+        if isinstance(expr, BlockValue):
             return self.find_all(list_parts(expr)) | {(expr.block, 0)}
-        else:
-            inputs = _NONE.union(*map(self.find, expr.args))
+        inputs = self.find_all(expr.args)
+        if isinstance(expr, Subquery):
+            inputs = inputs.union(*map(self._of_subquery, _list_queries(expr)))
         if isinstance(expr, Invocation) and (expr.is_stateful or is_volatile(expr)):
             return inputs | {VOLATILE, STATE} if expr.is_stateful else inputs | {VOLATILE}
         return inputs | {VOLATILE} if _is_opaque(expr) else inputs
@@ -178,12 +190,14 @@ def resolve(expr: Expr, merged: Merged) -> Expr:
             return expr
 
 
-def expand_order(terms: Iterable[OrderTerm], merged: Merged) -> Iterator[OrderTerm]:
+def expand_order(terms: Iterable[OrderTerm], merged: Merged) -> list[OrderTerm]:
     """Replace the row numbers of merged tables with the terms that define their order."""
+    expanded = []
     for term in terms:
         value = term.value
         if isinstance(value, ColumnRef) and value.position == ROW_NUMBER and value.source in merged:
             select = merged[value.source]
-            yield from expand_order((*select.order, *select.input_order), merged)
+            expanded += expand_order((*select.order, *select.input_order), merged)
         else:
-            yield term
+            expanded.append(term)
+    return expanded

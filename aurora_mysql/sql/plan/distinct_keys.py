@@ -59,7 +59,7 @@ def plan_runs(select: Select, reference: BlockPlan, dependencies: Dependencies) 
     if (needs := _find_needs(select, loop.source, dependencies, merged)) is None:
         return None
     # DISTINCT with LIMIT must stop as early as the reference plan does.
-    order = [] if select.groups or not select.limit else [*expand_order((*select.order, *select.input_order), merged)]
+    order = [] if select.groups or not select.limit else expand_order((*select.order, *select.input_order), merged)
     for search in _list_exact_searches(loop, loop.source, merged):
         if (found := _find_runs(search, needs)) is not None:
             plan = replace(reference, loops=Loops(reference.loops.filters, [loop.with_searches([found])]))

@@ -12,7 +12,7 @@ from aurora_mysql.engine.rowstore.layout import Positions, StoreLayout, list_sto
 from aurora_mysql.util.memoize import attribute_cache
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class TableIndex:
     """An index in the row store.
 

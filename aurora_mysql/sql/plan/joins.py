@@ -8,10 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from functools import partial
+from itertools import filterfalse, islice, repeat
+from operator import itemgetter
 
 from aurora_mysql.sql.bound_tree.conversions import CollationKey
-from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, make_constant, strip_labels
+from aurora_mysql.sql.bound_tree.expressions import (
+    BoundLiteral,
+    ColumnRef,
+    Expr,
+    LocalTime,
+    make_constant,
+    strip_labels,
+)
 from aurora_mysql.sql.bound_tree.groups import BlockValue, BoundAggregate, BoundWindow, OrderTerm
 from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null, negate
 from aurora_mysql.sql.bound_tree.queries import Select
@@ -38,7 +47,7 @@ class Loop:
     """Reads a source, or runs the `optional` side of an outer join, and then tests `filters`.
 
     `query` fills a derived table, and may have more conditions than that table's own query. The loop takes the
-    smallest of `search` and its `alternatives`. `conditions` are the filters and what those searches satisfy.
+    smallest of its `searches`, which start with `search`. `conditions` are the filters and what those searches satisfy.
     """
 
     source: Source | None
@@ -46,21 +55,13 @@ class Loop:
     optional: Loops | None = None
     filters: list[Expr] = field(default_factory=list)
     query: Query | None = None
-    alternatives: Sequence[Search] = ()
+    searches: Sequence[Search] = ()
     conditions: Sequence[Expr] = ()
 
-    @property
-    def searches(self) -> Sequence[Search]:
-        return () if self.search is None else (self.search, *self.alternatives)
-
-    @property
-    def is_one_row(self) -> bool:
-        return isinstance(self.source, CurrentRow) if self.search is None else self.search.is_one_row
-
     def with_searches(self, searches: Sequence[Search]) -> Loop:
-        satisfied = set.intersection(*[one.list_satisfied() for one in searches])
-        filters = [one for one in self.conditions if one not in satisfied]
-        return Loop(self.source, searches[0], filters=filters, alternatives=searches[1:], conditions=self.conditions)
+        satisfied = set.intersection(*map(Search.list_satisfied, searches))
+        filters = list(filterfalse(satisfied.__contains__, self.conditions))
+        return Loop(self.source, searches[0], filters=filters, searches=searches, conditions=self.conditions)
 
 
 @dataclass(slots=True)
@@ -70,26 +71,29 @@ class Loops:
     filters: list[Expr] = field(default_factory=list)
     loops: list[Loop] = field(default_factory=list)
 
-    def list_reads(self) -> Iterator[tuple[Source, Loop]]:
+    def list_reads(self) -> list[tuple[Source, Loop]]:
+        reads = []
         for loop in self.loops:
             if loop.optional is not None:
-                yield from loop.optional.list_reads()
+                reads += loop.optional.list_reads()
             elif loop.source is not None:
-                yield loop.source, loop
+                reads.append((loop.source, loop))
+        return reads
 
-    def list_expressions(self) -> Iterator[Expr | Query]:
-        """Yield everything that the loops evaluate."""
-        yield from self.filters
+    def list_expressions(self) -> list[Expr | Query]:
+        """Return everything that the loops evaluate."""
+        found: list[Expr | Query] = [*self.filters]
         for loop in self.loops:
-            yield from loop.filters
+            found += loop.filters
             if loop.optional is not None:
-                yield from loop.optional.list_expressions()
+                found += loop.optional.list_expressions()
             if isinstance(loop.source, DerivedSource):
-                yield loop.source.query
+                found.append(loop.source.query)
             if isinstance(loop.source, SuppliedSource):
-                yield from loop.source.arguments
-            for one in [one for search in loop.searches for one in search.list_restrictions()]:
-                yield from one.values if one.query is None else (one.query,)
+                found += loop.source.arguments
+            for search in loop.searches:
+                found += search.list_values()
+        return found
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,12 +107,15 @@ class BlockPlan:
 
     def count_one_row_loops(self) -> int:
         """Return how many of the first loops read at most one row."""
-        return next((at for at, loop in enumerate(self.loops.loops) if not loop.is_one_row), len(self.loops.loops))
+        for at, loop in enumerate(self.loops.loops):
+            if not (isinstance(loop.source, CurrentRow) if loop.search is None else loop.search.is_one_row):
+                return at
+        return len(self.loops.loops)
 
     def has_choices(self) -> bool:
         """Return False if no other plan can run in the place of this one."""
         rest = self.loops.loops[self.count_one_row_loops() :]
-        return len(rest) > 1 or any(loop.search and loop.search.others for _, loop in self.loops.list_reads())
+        return len(rest) > 1 or any([loop.search and loop.search.others for _, loop in self.loops.list_reads()])
 
     def list_natural_order(self) -> list[tuple[Source, int, bool]]:
         """Return the order in which MySQL would read the rows with this plan, as columns of the block's own tables."""
@@ -129,20 +136,18 @@ class BlockPlan:
         at, settled, finished = 0, set[tuple[Source, int]](), set[Source]()
 
         def skip_settled() -> int:
-            rest = (
-                n
-                for n, (one, _) in enumerate(columns)
-                if n >= at and not (one and (one in settled or one[0] in finished))
-            )
-            return next(rest, len(columns))
+            for number, (column, _) in enumerate(columns[at:], at):
+                if column is None or not (column in settled or column[0] in finished):
+                    return number
+            return len(columns)
 
         for source, loop in self.loops.list_reads():
             order, is_complete = [] if isinstance(source, CurrentRow) else [(ROW_NUMBER, False)], True
             if loop.search is not None:
                 order, is_complete = loop.search.list_stored_order()
-                if any(one.list_stored_order() != (order, is_complete) for one in loop.alternatives):
+                if loop.searches[1:] and any(one.list_stored_order() != (order, is_complete) for one in loop.searches):
                     order, is_complete = [], False
-                settled.update((source, position) for position in loop.search.fixed)
+                settled.update(zip(repeat(source), loop.search.fixed))
             for position, descends in order:
                 at = skip_settled()
                 if at == len(columns) or columns[at] != ((source, position), descends):
@@ -317,10 +322,13 @@ class _LoopOrderer:
         searchable = [*nest.conditions, *self._list_implied(nest.conditions)]
         result.filters = self._take_ready(untested, pending, is_last=not members)
         while members:
-            ready = [one for one in members if len(members) > 1 and self._can_start(one, pending)] or members[:1]
-            ready = [forced[len(result.loops)]] if forced and len(result.loops) in forced else ready
+            ready = members[:1]
+            if forced and len(result.loops) in forced:
+                ready = [forced[len(result.loops)]]
+            elif len(members) > 1:
+                ready = [one for one in members if self._can_start(one, pending)] or ready
             planned = [(*self._plan_member(member, searchable, untested, pending), member) for member in ready]
-            _, search, member = max(planned, key=lambda choice: choice[0])
+            _, search, member = max(planned, key=itemgetter(0))
             members.remove(member)
             if search is None or not search.is_one_row:
                 self._order = []  # only the first loop with several rows can provide it
@@ -340,12 +348,10 @@ class _LoopOrderer:
             owners = self._owners[node] = frozenset(dict(self._dependencies.find_all((node,), self._merged)))
         return owners
 
-    def _is_known(self, node: Expr | Query, pending: Collection[Source]) -> bool:
-        owners = self._find_owners(node)
-        return VOLATILE[0] not in owners and owners.isdisjoint(pending)
-
     def _is_searchable(self, node: Expr | Query, pending: Collection[Source]) -> bool:
         """Return True for a known value, and for a subquery or a join's key whose stored functions have effects."""
+        if isinstance(node, BoundLiteral):
+            return True
         owners = self._find_owners(node)
         if VOLATILE[0] not in owners or not owners.isdisjoint(pending):
             return owners.isdisjoint(pending)
@@ -353,16 +359,18 @@ class _LoopOrderer:
 
     def _is_ready(self, condition: Expr, pending: Collection[Source]) -> bool:
         """Return False for a volatile condition, which MySQL tests last, unless a search may have evaluated it."""
-        if self._is_known(condition, pending):
-            return True
-        is_join = isinstance(condition, InQuery) or len(self._find_owners(condition) - {VOLATILE[0]}) > 1
+        owners = self._find_owners(condition)
+        if VOLATILE[0] not in owners:
+            return owners.isdisjoint(pending)
+        is_join = isinstance(condition, InQuery) or len(owners) > 2
         return is_join and self._is_searchable(condition, pending)
 
     def _take_ready(self, untested: list[Expr], pending: Collection[Source], *, is_last: bool) -> list[Expr]:
-        if not untested:
-            return []
-        ready = dict.fromkeys([one for one in untested if is_last or self._is_ready(one, pending)])
-        untested[:] = [condition for condition in untested if condition not in ready]
+        ready: dict[Expr, None] = {}
+        for condition in untested:
+            if is_last or self._is_ready(condition, pending):
+                ready[condition] = None
+        untested[:] = filterfalse(ready.__contains__, untested)
         return list(ready)
 
     def _can_start(self, member: Source | Nest, pending: set[Source]) -> bool:
@@ -381,16 +389,21 @@ class _LoopOrderer:
             return (0,), None
         if not isinstance(member, TableSource):
             return (5 if isinstance(member, CurrentRow) else 2,), None
-        finder = RestrictionFinder(member, self._merged, lambda node: self._is_searchable(node, pending))
-        own = [one for one in untested if member in self._find_owners(one)]
-        count = sum(self._find_owners(one).isdisjoint(pending - {member}) for one in own)
+        finder = RestrictionFinder(member, self._merged, partial(self._is_searchable, pending=pending))
+        conditions = []
+        count = 0
+        others = pending - {member}
+        unsettled = set(untested)
+        for condition in searchable:
+            if member in (owners := self._find_owners(condition)):
+                conditions.append(condition)
+                count += condition in unsettled and owners.isdisjoint(others)
         columns = []
         for column, descends in self._order:
             if column is None or column[0] is not member:
                 break
             columns.append((column[1], descends))
         wanted_order = WantedOrder(columns, self._wanted_order.is_limited, self._wanted_order.for_groups)
-        conditions = [one for one in searchable if member in self._find_owners(one)]
         common, alternatives = finder.list_alternatives(conditions)
         search = choose_search(member, common, alternatives, count, wanted_order)
         for options in () if search.is_obvious else islice(finder.list_unranked(conditions), _MAX_UNRANKED):

@@ -24,9 +24,11 @@ class Nest:
     members: list[Source | Nest] = field(default_factory=list)
     conditions: list[Expr] = field(default_factory=list)
 
-    def list_sources(self) -> Iterator[Source]:
+    def list_sources(self) -> list[Source]:
+        sources = []
         for member in self.members:
-            yield from member.list_sources() if isinstance(member, Nest) else (member,)
+            sources += member.list_sources() if isinstance(member, Nest) else [member]
+        return sources
 
 
 class Flattener:
@@ -47,20 +49,21 @@ class Flattener:
     def flatten(self, select: Select) -> Nest:
         nest = Nest()
         self._add_block(nest, select, None, is_optional=False)
-        self._simplify(nest)
+        if self.follows:  # Every outer join has an entry.
+            self._simplify(nest)
         return nest
 
     def _add_block(self, nest: Nest, select: Select, root: Source | None, *, is_optional: bool) -> None:
         if select.sources is not None:
             self._add(nest, select.sources, root, is_optional=is_optional)
-        nest.conditions += [part for condition in select.where for part in split_conjuncts(condition)]
+        nest.conditions += split_conjuncts(select.where)
 
     def _add(self, nest: Nest, node: Join | Source, root: Source | None, *, is_optional: bool) -> None:
         if isinstance(node, Join):
             left, right = Nest(), Nest()
             self._add(left, node.left, root, is_optional=is_optional)
             self._add(right, node.right, root, is_optional=is_optional or node.is_outer)
-            right.conditions += [part for condition in node.conditions for part in split_conjuncts(condition)]
+            right.conditions += split_conjuncts(node.conditions)
             added: list[Source | Nest] = [right] if node.is_outer else right.members
             for member in added if node.is_outer or node.is_straight else ():
                 self.follows.setdefault(member, set()).update(left.list_sources())
@@ -76,7 +79,7 @@ class Flattener:
             self.roots[node] = root or node
             nest.members.append(node)
             if isinstance(node, TableSource) and node.partitions is not None:
-                nest.conditions += split_conjuncts(node.partitions)
+                nest.conditions += split_conjuncts([node.partitions])
 
     def _list_named(self, node: Join | Source | None, alias: str | None) -> Iterator[Source]:
         """Yield the table with an alias, or with None all tables. A merged table stands for those of its query."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bound_tree.calls import IndexLookup, Invocation
 from aurora_mysql.sql.bound_tree.conversions import Conversion, find_encoded_text
-from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime, Unsupported, make_constant
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, ColumnRef, Expr, LocalTime, Unsupported, make_constant
 from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.bound_tree.predicates import (
     And,
@@ -82,12 +82,11 @@ class Restriction:
 Alternative = list[Restriction]
 
 
-def split_conjuncts(condition: Expr) -> Iterator[Expr]:
-    if isinstance(condition, And):
-        for operand in condition.args:
-            yield from split_conjuncts(operand)
-    else:
-        yield condition
+def split_conjuncts(conditions: Iterable[Expr]) -> list[Expr]:
+    parts = []
+    for condition in conditions:
+        parts += split_conjuncts(condition.args) if isinstance(condition, And) else [condition]
+    return parts
 
 
 def exclude_contradictions(table: Table, restrictions: Alternative) -> Alternative:
@@ -134,10 +133,6 @@ def _make_prefix(like: PrefixMatch) -> Expr:
     return PatternPrefix(types.STRING, (find_encoded_text(pattern) or pattern,), escape=like.escape)
 
 
-def _get_lookups(expr: Expr) -> Sequence[IndexLookup]:
-    return expr.lookups if isinstance(expr, Invocation) else ()
-
-
 class RestrictionFinder:
     """Analyses conditions for one table. `is_known` says whether a value can be computed before the table is read."""
 
@@ -178,7 +173,7 @@ class RestrictionFinder:
 
     def _restrict_by_subquery(self, query: Select) -> Iterator[Restriction]:
         """Conclude `a IN (SELECT b FROM t WHERE c)` from `EXISTS (SELECT * FROM t WHERE b = a AND c)`."""
-        tests = [part for condition in query.where for part in split_conjuncts(condition)]
+        tests = split_conjuncts(query.where)
         own = tuple(filter(self._is_known, tests))
         for test in tests:
             if isinstance(test, Comparison) and test.operator == "=":
@@ -189,7 +184,7 @@ class RestrictionFinder:
     def _list_options(self, condition: Or) -> list[Alternative]:
         options = []
         for operand in condition.args[: _MAX_ALTERNATIVES + 1]:
-            common, alternatives = self.list_alternatives(list(split_conjuncts(operand)))
+            common, alternatives = self.list_alternatives(split_conjuncts([operand]))
             options += [[replace(one, condition=None) for one in (*common, *more)] for more in alternatives or [[]]]
             if not options[-1]:
                 break
@@ -199,7 +194,10 @@ class RestrictionFinder:
         if isinstance(expr, Comparison) and expr.operator in _ROLES:
             left, right = expr.args
             for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
-                if role in ("equal", "low") and _get_lookups(resolve(column, self._merged)):
+                if isinstance(column, BoundLiteral):
+                    continue
+                call = resolve(column, self._merged)
+                if role in ("equal", "low") and isinstance(call, Invocation) and call.lookups:
                     # The comparison must reject the 0 of the rows that the index doesn't find.
                     sides = value, make_constant(0)
                     operator: ComparisonOperator = ">" if "=" in expr.operator else ">="
@@ -237,13 +235,13 @@ class RestrictionFinder:
         expr = resolve(expr, self._merged)
         if isinstance(expr, Conversion) and expr.target == "condition":
             expr = resolve(expr.args[0], self._merged)
-        for lookup in _get_lookups(expr):
+        for lookup in expr.lookups if isinstance(expr, Invocation) else ():
             column, values = resolve(lookup.column, self._merged), (lookup.value, *guard)
             if isinstance(column, ColumnRef) and column.source is self._source and all(map(self._is_known, values)):
                 yield Restriction(_NO_COLUMN, "terms", values, lookup=lookup)
 
-    def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> Iterator[Restriction]:
-        """Yield `template` for the column that `operand` reads, if an index compares its values in the same way."""
+    def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> list[Restriction]:
+        """Return `template` for the column that `operand` reads, if an index compares its values in the same way."""
         local = resolve(operand, self._merged)
         if isinstance(local, Conversion) and local.target == "number":
             column = local.args[0]
@@ -251,24 +249,26 @@ class RestrictionFinder:
             members = declared.values if declared is not None and declared.name == "enum" else ()
             if template.role == "equal" and template.is_one_value and 0 < len(members) <= _MAX_ALTERNATIVES:
                 member = _select_member(template.values[0], members)
-                yield from self._apply(Restriction(0, "equal", (member,)), column, column.type.collation)
-            return
+                return self._apply(Restriction(0, "equal", (member,)), column, column.type.collation)
+            return []
         column = resolve(local.args[0], self._merged) if isinstance(local, LocalTime) else local
         if not isinstance(column, ColumnRef) or column.source is not self._source:
-            return
+            return []
         is_null_test = template.role == "null_safe" and template.values[0].type.kind == "null"
         if not is_null_test and not self._is_comparable(template, column, collation):
-            return
+            return []
         if not all(map(self._is_known, template.values if template.query is None else (template.query,))):
-            return
+            return []
         if column is local or is_null_test:
             template.position = column.position
-            yield template
-        elif template.is_one_value and template.role != "null_safe":
-            for role, operation in UTC_BOUNDS.items():
-                if template.role in (role, "equal"):
-                    bound = Expr(column.type, template.values, operation=operation)
-                    yield Restriction(column.position, role, (bound,))
+            return [template]
+        if not template.is_one_value or template.role == "null_safe":
+            return []
+        return [
+            Restriction(column.position, role, (Expr(column.type, template.values, operation=operation),))
+            for role, operation in UTC_BOUNDS.items()
+            if template.role in (role, "equal")
+        ]
 
     def _is_comparable(self, template: Restriction, column: ColumnRef, collation: str | None) -> bool:
         table, stored = self._source.table, column.type

@@ -5,14 +5,16 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice, product
+from itertools import filterfalse, islice, product
+from operator import attrgetter
 from typing import Literal
 
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes, has_stored_order
-from aurora_mysql.sql.plan.restrictions import Alternative, Restriction, exclude_contradictions
+from aurora_mysql.sql.plan.restrictions import Alternative, Restriction, Role, exclude_contradictions
 
 #: Columns by position, each of which may be descending.
 ColumnOrder = Sequence[tuple[int, bool]]
@@ -22,6 +24,7 @@ _MAX_CODE_CHARS = 30
 #: A search for this many unique keys is so cheap that no other is considered.
 _MAX_OBVIOUS_KEYS = 16
 _MAX_UNIONS = 4
+_get_query = attrgetter("query")
 
 
 @dataclass
@@ -35,7 +38,13 @@ class Range:
 
     def __post_init__(self) -> None:
         self.restrictions = [*self.prefix, *filter(None, (self.low, self.high, self.starts_with))]
-        self.roles = [one.role for one in self.prefix]
+        self.roles: list[Role] = []
+        #: The columns in which all rows are equal.
+        self.fixed: set[int] = set()
+        for one in self.prefix:
+            self.roles.append(one.role)
+            if len(one.values) == 1:
+                self.fixed.add(one.position)
         self.is_narrow = bool(self.starts_with or (self.low and self.high)) or "equal" in self.roles
 
 
@@ -92,25 +101,27 @@ class Search:
         self.is_restricted = self.is_narrow = True
         #: Each combination of the searched values names at most one row.
         self.has_unique_keys = True
+        self.restrictions: list[Restriction] = []
         for index, ranges in self.scans:
             self.ranges += ranges
             for one in ranges:
+                self.restrictions += one.restrictions
                 self.is_restricted &= bool(self.inverted or one.restrictions)
                 self.is_narrow &= bool(self.inverted or one.is_narrow)
                 self.has_unique_keys &= index.is_unique and one.roles[: index.declared].count("equal") == index.declared
+        for scan in self.inverted:
+            self.restrictions += scan.terms, *scan.prefix
+        self.has_subquery = any(map(_get_query, self.restrictions))
         self.only_range = self.ranges[0] if len(self.ranges) == 1 else None
-        #: The columns in which all rows are equal.
-        self.fixed = {one.position for one in self.only_range.prefix if one.is_one_value} if self.only_range else set()
+        self.fixed = self.only_range.fixed if self.only_range else set()
         self.is_one_row = self.has_unique_keys and self.fixed.issuperset(self.index.positions[: self.index.declared])
 
     @property
     def index_names(self) -> list[str]:
+        if not self.inverted and len(self.scans) == 1:
+            return [self.index.name]
         indexes = [one.index for one in self.inverted] or [index for index, _ in self.scans]
-        return list(dict.fromkeys(index.name for index in indexes))
-
-    @property
-    def has_subquery(self) -> bool:
-        return any([one.query is not None for one in self.list_restrictions()])
+        return list(dict.fromkeys([index.name for index in indexes]))
 
     @property
     def is_obvious(self) -> bool:
@@ -123,9 +134,12 @@ class Search:
         ]
         return sum(counts) <= _MAX_OBVIOUS_KEYS
 
-    def list_restrictions(self) -> Iterator[Restriction]:
-        yield from (one for each in self.ranges for one in each.restrictions)
-        yield from (one for each in self.inverted for one in (each.terms, *each.prefix))
+    def list_values(self) -> list[Expr | Query]:
+        """Return what the search evaluates."""
+        values: list[Expr | Query] = []
+        for one in self.restrictions:
+            values += one.values if one.query is None else (one.query,)
+        return values
 
     def list_order(self) -> list[tuple[int, bool]]:
         """Return the order in which InnoDB would read the rows."""
@@ -141,12 +155,13 @@ class Search:
         """Return the order in which the row store returns the rows, and whether it leaves no ties."""
         if self.is_one_row:
             return [], True
-        index = self.index if len(self.scans) == 1 else describe_indexes(self.table).ordered[0]
-        has_equality_keys = describe_indexes(self.table).ordered[0].number != 0
+        primary = describe_indexes(self.table).ordered[0]
+        index = self.index if len(self.scans) == 1 else primary
+        has_equality_keys = primary.number != 0
         if has_equality_keys and (len(self.scans) > 1 or index.number == 0 or self.inverted):
             return [], False
         order, fixed = list[tuple[int, bool]](), self.fixed
-        for position in (at for at in index.positions if at not in fixed):
+        for position in filterfalse(fixed.__contains__, index.positions):
             if not has_stored_order(self.table, position):
                 return order, False
             order.append((position, self.backwards and position in index.positions[: self.tie_parts or None]))
@@ -154,9 +169,12 @@ class Search:
 
     def list_satisfied(self) -> set[Expr]:
         """Return the conditions that every found row passes. Sort keys are cut, so strings are compared again."""
-        columns, used = self.table.columns, () if self.only_range is None else self.only_range.restrictions
-        exact = [one for one in used if self.index.number == 0 or columns[one.position].type.collation is None]
-        return {one.condition for one in exact if one.condition is not None}
+        satisfied = set()
+        for one in self.restrictions if self.only_range and not self.inverted else ():
+            is_exact = self.index.number == 0 or self.table.columns[one.position].type.collation is None
+            if is_exact and one.condition is not None:
+                satisfied.add(one.condition)
+        return satisfied
 
 
 def choose_search(
@@ -168,21 +186,22 @@ def choose_search(
 ) -> Search:
     """Return the best search for restrictions that `RestrictionFinder` has found in `condition_count` conditions."""
     table, known, hints = source.table, describe_indexes(source.table), source.hints
-    indexes = [index for index in known.ordered if hints.allows(index.name, "JOIN")]
+    indexes = [index for index in known.ordered if not hints.excluded or hints.allows(index.name, "JOIN")]
     mergeable = [index for index in indexes if hints.allows(index.name, "MERGE")] if alternatives else []
     sorting = "GROUP BY" if wanted_order.for_groups else "ORDER BY"
-    useful = {one.position for one in common}.union([position for position, _ in wanted_order.order[:1]])
-    searches = [
-        Search(table, ((one, (_match(one, common) if hints.allows(one.name, "JOIN") else Range(),)),))
-        for one in known.ordered
-        if one.positions[0] in useful
-    ]
+    useful = {one.position for one in common}
+    useful.update(dict(wanted_order.order[:1]))
+    searches = []
+    for index in known.ordered:
+        if index.positions[0] in useful:
+            searched = _match(index, common) if index in indexes else Range()
+            searches.append(Search(table, ((index, (searched,)),)))
     if alternatives:
         searches += _list_unions(table, indexes, mergeable, [[*common, *more] for more in alternatives])
     if known.inverted:
         searches += _list_inverted(source, common, alternatives)
-    usable = tuple(dict.fromkeys(name for one in searches if one.is_restricted for name in one.index_names))
-    for search in searches:
+    usable = tuple({name: None for one in searches if one.is_restricted for name in one.index_names})
+    for search in searches if wanted_order.order else ():
         if search.inverted or hints.allows(search.index.name, sorting):
             _apply_order(search, wanted_order)
     may_scan = wanted_order.is_limited or wanted_order.for_groups or sorting in hints.forced
@@ -300,12 +319,18 @@ def _weigh_type(t: ColumnType) -> float:
 def _match(index: TableIndex, restrictions: Alternative) -> Range:
     prefix: list[Restriction] = []
     for position in index.positions:
-        own = [one for one in restrictions if one.position == position]
-        equalities = [one for one in own if one.role in ("equal", "null_safe")]
+        equalities = []
+        limits: dict[Role, Restriction] = {}
+        for one in restrictions:
+            if one.position == position and one.role in ("equal", "null_safe"):
+                equalities.append(one)
+            elif one.position == position:
+                limits.setdefault(one.role, one)
         if not equalities:
-            limits = {one.role: one for one in reversed(own)}
             return Range(tuple(prefix), limits.get("low"), limits.get("high"), limits.get("prefix"))
-        prefix.append(max(equalities, key=lambda one: (one.is_one_value, one.query is None)))
+        if len(equalities) > 1:
+            equalities.sort(key=lambda one: (not one.is_one_value, one.query is not None))
+        prefix.append(equalities[0])
     return Range(tuple(prefix))
 
 
@@ -346,7 +371,7 @@ def _apply_order(search: Search, wanted_order: WantedOrder) -> None:
         return
     fixed = search.fixed
     wanted = [pair for pair in wanted_order.order if pair[0] not in fixed]
-    first = next((position for position in search.index.positions if position not in fixed), None)
+    first = next(filterfalse(fixed.__contains__, search.index.positions), None)
     if not wanted or first is None:
         search.is_ordered = True
     elif wanted[0][0] == first and has_stored_order(search.table, first):

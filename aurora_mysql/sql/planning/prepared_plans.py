@@ -122,7 +122,7 @@ async def _try_plan_sample(
         return None
     probe.sample = probe.units = None  # it never runs, so it is planned as an ordinary statement
     try:
-        return probe, await planning.plan_any(ctx, probe, pads_lists=False)
+        return probe, await planning.plan_any(ctx, probe, folds_lists=False)
     except MySQLError:
         if ctx.kill_query:
             raise

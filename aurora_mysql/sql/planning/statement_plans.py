@@ -13,6 +13,7 @@ from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.operations.variables import find_variable_type
+from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.caches.cache_budget import CacheBudget, CachedPlan
 from aurora_mysql.sql.caches.environment import Environment
 from aurora_mysql.sql.caches.object_sizes import detach_and_measure, measure
@@ -24,8 +25,6 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.context.tracked_catalog import release_snapshot, track_lookups
-from aurora_mysql.sql.executor.list_padding import ListPadding
-from aurora_mysql.sql.functions.builtins import FOLDABLE_NAMES
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
 from aurora_mysql.sql.parse.column_names import add_sized_columns, list_used_params
@@ -36,7 +35,7 @@ from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fo
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, Units
-from aurora_mysql.sql.planning.long_statements import try_apply_plan
+from aurora_mysql.sql.planning.long_statements import ListLengths, try_apply_plan, try_bind_lists, try_fold_tokens
 from aurora_mysql.sql.planning.long_views import find_long_views
 from aurora_mysql.sql.planning.threads import PlanningThreads
 from aurora_mysql.sql.result import Value
@@ -63,6 +62,7 @@ MAX_CACHED_CHECKS = 256
 
 
 _STRING_TYPES = (str, bytes)
+_FOLDABLE_NAMES = select_names(lambda function: function.folds)
 
 
 def should_bind_in_thread(values: Sequence[Value]) -> bool:
@@ -81,7 +81,7 @@ class Planning:
         self.memory = CacheBudget(services.engine.options.plan_cache_bytes, services.statements.flush)
         services.planning_counters.get_cache_bytes = lambda: self.memory.bytes
         self._plans = PlanCache(self.memory)
-        self._padding = ListPadding()
+        self._list_lengths = ListLengths()
         self._threads = PlanningThreads()
         #: The catalog's views at the last check, and the names of the long ones.
         self._views: object = None
@@ -119,7 +119,7 @@ class Planning:
         return split_in_mode(sql, ctx.settings.sql_mode, self.catalog.engine_version)
 
     async def plan_any(
-        self, ctx: SessionContext, statement: Statement, *, pads_lists: bool = True
+        self, ctx: SessionContext, statement: Statement, *, folds_lists: bool = True
     ) -> tuple[CachedPlan, Sequence[Value]]:
         """Plan a statement of any size, in a worker thread if it is expensive.
 
@@ -128,23 +128,27 @@ class Planning:
         with Waiting(ctx, Wait.PLANNING):
             if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
                 return planned
-            cached, params = await self._plan_any_form(ctx, statement, pads_lists=pads_lists)
+            cached, params = await self._plan_any_form(ctx, statement, folds_lists=folds_lists)
             if cached.numeric_placeholders:
                 statement.numeric_placeholders |= cached.numeric_placeholders
                 if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
-                    return await self._plan_any_form(ctx, converted, pads_lists=pads_lists)
+                    return await self._plan_any_form(ctx, converted, folds_lists=folds_lists)
             return cached, params
 
     async def _plan_or_unfold(
         self, ctx: SessionContext, sample: Statement, units: Units
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
-        """Return the plan of a sample for its first attempt. Otherwise turn `sample` into the whole statement."""
-        folded, units.folded, warning_count = units.folded, None, len(ctx.warnings)
-        if folded is not None:
+        """Return a sample's plan for packed units, then for list parameters. Last, make it the whole statement."""
+        warning_count = len(ctx.warnings)
+        if (folded := units.folded) is not None:
             try:
                 cached, params = await self._plan_any(ctx, sample, ())
-                if (planned := try_apply_plan(cached, params, folded)) is not None:
+                if units.may_pack and (planned := try_apply_plan(cached, params, folded)) is not None:
+                    units.may_pack = False
                     return planned
+                units.folded = None
+                if (listed := try_bind_lists(sample, sample, folded, cached, params)) is not None:
+                    return await self._plan_any(ctx, listed, ())
             except MySQLError:
                 if ctx.kill_query:
                     raise  # for other errors, plan the original statement to get the right message
@@ -155,7 +159,7 @@ class Planning:
         return None
 
     async def _plan_any_form(
-        self, ctx: SessionContext, statement: Statement, *, pads_lists: bool
+        self, ctx: SessionContext, statement: Statement, *, folds_lists: bool
     ) -> tuple[CachedPlan, Sequence[Value]]:
         if statement.type in ("INSERT", "REPLACE") and (statement.rows is not None or not statement.sample):
             if (planned := await self._try_plan_rows(ctx, statement)) is not None:
@@ -165,7 +169,7 @@ class Planning:
         if statement.sample is not None:
             return await self._plan_any(ctx, statement, ())
         if may_be_foldable(statement):
-            fold, chars = partial(try_fold, statement, FOLDABLE_NAMES), statement.length
+            fold, chars = partial(try_fold, statement, _FOLDABLE_NAMES), statement.length
             short = await self._threads.run(ctx, chars, fold) if chars > LONG_SQL_THRESHOLD else fold()
             if short is not None:
                 try:
@@ -173,8 +177,8 @@ class Planning:
                 except MySQLError:
                     if ctx.kill_query:
                         raise  # for other errors, plan the original statement to get the right message
-        padded = await self._try_plan_padded(ctx, statement) if pads_lists else None
-        return padded or await self._plan_any(ctx, statement, ())
+        folded = await self._try_plan_folded(ctx, statement) if folds_lists else None
+        return folded or await self._plan_any(ctx, statement, ())
 
     async def _try_plan_rows(
         self, ctx: SessionContext, statement: Statement
@@ -192,19 +196,22 @@ class Planning:
             return None
         return replace(cached, plan=plan), params
 
-    async def _try_plan_padded(
+    async def _try_plan_folded(
         self, ctx: SessionContext, statement: Statement
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
-        """Return the plan for longer IN lists and its parameters, or None if the statement needs a plan of its own."""
-        padded = None if ctx.call_stack.programs else self._padding.try_pad(statement)
-        if padded is None or statements.reads_lock(self.services, ctx):
+        """Return the plan for IN lists of any length and its parameters, or None if the statement needs its own."""
+        if ctx.call_stack.programs or not self._list_lengths.should_fold(statement):
             return None
+        if statements.reads_lock(self.services, ctx) or (found := try_fold_tokens(ctx, statement)) is None:
+            return None
+        sample, folded = found
         warning_count = len(ctx.warnings)
         try:
-            cached, params = await self._plan_any(ctx, padded.statement, ())
-            # A listed shape recurs, so it also gets the plan for its own lengths.
-            if padded.last_params <= cached.repeatable_params and not ctx.client.is_background:
-                return cached, params
+            listed = try_bind_lists(statement, sample, folded, *await self._plan_any(ctx, sample, ()))
+            planned = None if listed is None else await self._plan_any(ctx, listed, ())
+            # A shape that is planned in advance recurs, so it also gets the plan for its own lengths.
+            if planned is not None and not ctx.client.is_background:
+                return planned
         except MySQLError:
             if ctx.kill_query:
                 raise  # for other errors, plan the original statement to get the right message
@@ -333,7 +340,7 @@ class Planning:
         cached.follows_text, cached.headings = not plan_ctx.rewrites_literals, headings
         cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
         cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
-        cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
+        cached.listable_params = frozenset(plan_ctx.listable_params)
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
         if plan.cacheable:
             cached.size_bytes = plan_ctx.plan_bytes + measure((cached.needs, cached.dependencies, cached.spelling))

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from aurora_mysql.catalog.model import Catalog, View
 from aurora_mysql.catalog.name_case import lower_name
 from aurora_mysql.catalog.stored_programs import Routine, Trigger
-from aurora_mysql.sql.functions.builtins import volatility_of
+from aurora_mysql.sql.functions.lookup import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords

@@ -17,7 +17,6 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.keys import INTEGER_TYPES
-from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH
 from aurora_mysql.sql.parse.into_targets import name_target_call
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
@@ -25,6 +24,7 @@ from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, St
 from aurora_mysql.sql.parse.typed_literals import VARIABLE_CALL, call_for, encode_variable
 from aurora_mysql.sql.parse.variable_references import Name, Reference, find_references, unquote
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
 
 #: The number, the type and the value of a variable or of a row's column.
 Resolved = tuple[int, ColumnType, Value]

@@ -14,7 +14,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.wire import Reader
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, ResultColumn
 from aurora_mysql.sql.run.row_query import through_duckdb

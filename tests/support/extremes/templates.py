@@ -11,8 +11,7 @@ from collections.abc import Iterator
 
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.aggregates import AGGREGATES
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.registry import Function
+from aurora_mysql.sql.functions.registry import FUNCTIONS, Function
 from aurora_mysql.sql.parse.tokens.keywords import INTERVAL_UNITS
 from tests.support.extremes.values import COUNTS
 

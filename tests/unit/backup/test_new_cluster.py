@@ -15,7 +15,7 @@ from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoi
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.quorum.layout import default_layout

@@ -23,7 +23,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.record import Commit, Row
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.storage.quorum.layout import Record
 from tests.support.engine_world import ITEMS, World, find_by_code, with_world
 from tests.support.exhaustive import mark_seeds

@@ -12,7 +12,7 @@ import pytest
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import StorageError, UnappliableError
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from replicas.bootstrap import FILE_NAME, open_engine

@@ -20,7 +20,7 @@ from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.store_file import NEWEST, open_store
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.codec import CommitAssembler
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from replicas import store_transfer, warm_up
 from replicas.build_lock import BuildLock
 from replicas.local_store_copy import copy_running

@@ -17,7 +17,7 @@ from tests.support.cluster import ROOT
 
 _CHECK_IMPORTS = """
 import sys
-import aurora_mysql.sql.functions.bootstrap
+import aurora_mysql.sql.builtins.bootstrap
 from aurora_mysql.spatial.libraries import load_pyproj
 print("shapely" in sys.modules, "pyproj" in sys.modules, load_pyproj().network.is_network_enabled())
 """

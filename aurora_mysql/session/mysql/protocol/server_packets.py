@@ -110,7 +110,7 @@ def column_definition(column: ResultColumn, collation: str) -> bytes:
     return b"".join(
         (
             b"\x03def",
-            *(lenenc_bytes(encode_str(name, codec)) for name in names),
+            *[lenenc_bytes(encode_str(name, codec)) for name in names],
             b"\x0c",
             struct.pack(
                 "<HIBHBH",

@@ -22,7 +22,7 @@ from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.optimizer_hints import JOIN_ORDER
 from aurora_mysql.sql.bind.output import FILLED, list_column_names, make_derived_table
 from aurora_mysql.sql.bind.protocols import QueryBinder
-from aurora_mysql.sql.bind.scope import JoinCondition, Scope, record_column_read
+from aurora_mysql.sql.bind.scope import JoinCondition, Scope, record_column_read, split_name
 from aurora_mysql.sql.bind.system_table_filters import make_loader, may_read_column, use_system_table
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn, Source
@@ -82,10 +82,11 @@ def lookup_for_read(node: exp.Table, current: str, plan_ctx: PlanContext) -> Tab
 
     The targets of a write are exempt: :mod:`aurora_mysql.sql.statements.dml.privileges` records theirs.
     """
-    database = node.db or current
+    name, _, database = split_name(node)
+    database = database or current
     if database and not is_target(node):
         with plan_ctx.needs.use_context(get_security_context(node)):
-            plan_ctx.require_on_table(read_privilege(node), *grant_name(plan_ctx, database, node.name))
+            plan_ctx.require_on_table(read_privilege(node), *grant_name(plan_ctx, database, name))
     return lookup_relation(node, current, plan_ctx)
 
 
@@ -100,7 +101,8 @@ def grant_name(plan_ctx: PlanContext, database: str, name: str) -> tuple[str, st
 
 def lookup_relation(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
     """Return the table or view that `node` names, by default in the database `current`. Raises 1046, 1146."""
-    name, database = node.name, node.db or current
+    name, _, database = split_name(node)
+    database = database or current
     if not database:
         raise mysql_error(ER.NO_DB_ERROR)
     catalog = plan_ctx.catalog_of(node)
@@ -218,23 +220,23 @@ class FromClause:
         return tree
 
     def table(self, node: exp.Table, left: JoinTree | None = None) -> JoinTree | None:
-        if isinstance(node.this, exp.JSONTable):
+        if isinstance(this := node.this, exp.JSONTable):
             relations = [] if left is None else left.relations
             before = Scope(parent=self.scope.parent, relations=relations, ctes=self.scope.ctes)
             if left is not None:
                 before.merged = left.merged
-            return _leaf(bind_json_table(self.queries.binder, node.this, node.alias, before))
-        if not isinstance(node.this, exp.Identifier):
-            raise unsupported(node.this.sql(dialect="mysql")[:64])
+            return _leaf(bind_json_table(self.queries.binder, this, node.alias, before))
+        if not isinstance(this, exp.Identifier):
+            raise unsupported(this.sql(dialect="mysql")[:64])
         for part in ("version", "sample", "pivots", "changes"):
             if node.args.get(part):
                 raise unsupported(part.upper())
-        name, db = node.name, node.db
+        name, _, db = split_name(node)
         alias = node.alias or name
         if not db:
             if (cte := self.scope.find_cte(name)) is not None:
                 return _leaf(read_cte(cte, alias))
-            if name.lower() == "dual" and not node.args.get("this").args.get("quoted"):  # type: ignore[union-attr]
+            if name.lower() == "dual" and not this.args.get("quoted"):
                 return None
         plan_ctx = self.context.plan_ctx
         source = lookup_for_read(node, self.queries.database, plan_ctx)
@@ -357,7 +359,7 @@ class FromClause:
         pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
         if natural or using:
             _warn_if_ambiguous(self.context, names, left, right)
-            tests = [self._equate(bind_column(self.context, a), bind_column(self.context, c)) for a, c in pairs]
+            tests = [self._equate(a, c) for a, c in pairs]
             if pairs and self.context.found_names is not None:
                 self.context.found_names.merged[id(node)] = pairs
             star, common = (
@@ -382,10 +384,10 @@ class FromClause:
                 raise mysql_error(ER.TF_FORBIDDEN_JOIN_TYPE, node.alias) from None
             raise
 
-    def _equate(self, a: Expr, c: Expr) -> Expr:
-        test = compare(self.context, "=", a, c)
-        for e in (a, c):
-            record_column_read(self.context.plan_ctx, e.origin.relation, e.name)
+    def _equate(self, a: RelationColumn, c: RelationColumn) -> Expr:
+        test = compare(self.context, "=", bind_column(self.context, a), bind_column(self.context, c))
+        for column in (a, c):
+            record_column_read(self.context.plan_ctx, column.relation, column.name)
         return test
 
 

@@ -19,7 +19,7 @@ from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_na
 from aurora_mysql.sql.bind.scope import JoinCondition, Scope
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
-from aurora_mysql.sql.functions.builtins import is_volatile_call
+from aurora_mysql.sql.functions.lookup import is_volatile_call
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items, unwrap_scalar
 from aurora_mysql.sql.parse.parser import LIST_PARAM

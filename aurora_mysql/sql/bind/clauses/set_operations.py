@@ -14,7 +14,14 @@ from aurora_mysql.sql.bind.output import bind_item, describe_item, read_columns,
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import BranchConversion, needs_cast
-from aurora_mysql.sql.bound_tree.queries import BoundSelect, BoundValues, ConvertedQuery, DerivedUnion, SetOperation
+from aurora_mysql.sql.bound_tree.queries import (
+    BoundSelect,
+    BoundValues,
+    ConvertedQuery,
+    DerivedUnion,
+    SetOperation,
+    SetOperator,
+)
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.parse.default_keyword import is_default
@@ -22,6 +29,7 @@ from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 
 #: The UNION of a derived table keeps the order of at most this many branches.
 _MAX_ORDERED_BRANCHES = 64
+_OPERATORS: dict[type, SetOperator] = {exp.Union: "union", exp.Except: "except", exp.Intersect: "intersect"}
 #: The columns of each branch.
 _Sides = Sequence[Sequence[OutputColumn]]
 
@@ -73,7 +81,7 @@ def _combine(
         column.nullable = all(side[at].nullable for side in (sides if node.key == "intersect" else sides[:1]))
     return SetOperation(
         columns=columns,
-        operator=node.key,
+        operator=_OPERATORS[type(node)],
         branches=[convert_branch(branch, columns) for branch in branches],
         distinct_count=len(branches) if node.args.get("distinct") else 0,
         keeps_order=keeps_order,

@@ -16,7 +16,6 @@ from aurora_mysql.sql.bind.rules import SyntaxRule
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.functions.builtins import select_names
 from aurora_mysql.sql.functions.registry import FUNCTIONS, Function, Rules, Volatility
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -27,6 +26,7 @@ from aurora_mysql.sql.type_rules.collations import (
     is_binary_operation,
     is_implicit_binary,
 )
+from aurora_mysql.sql.type_rules.json_arguments import list_refusals
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -36,8 +36,6 @@ BindRule = Callable[[Binder, FunctionCall], Expr | None]
 
 binds_syntax = Rules[SyntaxRule]()
 binds_call = Rules[BindRule]()
-
-_KEYWORD_FUNCTIONS = select_names(lambda function: function.is_keyword)
 
 
 def bind_function(binder: Binder, function: Function, node: exp.Expression, scope: Scope) -> Expr:
@@ -73,6 +71,9 @@ def bind_call(binder: Binder, function: Function, args: Sequence[Expr], name: st
         return e
     if function.compares is not None:
         check_mix(context.settings, operands[function.compares], name)
+    if function.documents is not None:
+        for error in list_refusals(e.operation, [arg.type for arg in args[function.documents]]):
+            context.warn_extension(error)
     if (pins := function.pins) is not None:
         for arg in args[pins] if isinstance(pins, slice) else pins(args):
             context.pin(arg)
@@ -101,9 +102,16 @@ def make_call(name: str, t: SqlType, args: Sequence[Expr], /, *keywords: Value, 
     return e
 
 
+def forward_argument(e: FunctionCall, arg: Expr) -> FunctionCall:
+    """Return the call `e` with the value and the facts of `arg`."""
+    facts = arg.copy_facts()
+    facts.update(operation=e.operation, keeps_value=arg is e.args[0], branch_scale=arg.branch_scale)
+    return FunctionCall(arg.type, e.args, keywords=e.keywords, **facts)
+
+
 def _check_arity(function: Function, count: int, name: str) -> None:
     if not function.accepts(count):
-        if name.lower() in _KEYWORD_FUNCTIONS:
+        if function.is_keyword is True or name.lower() in (function.is_keyword or ()):
             raise mysql_error(ER.PARSE_ERROR, ")", 1)
         raise mysql_error(
             ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT,

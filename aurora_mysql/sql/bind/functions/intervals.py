@@ -1,35 +1,27 @@
-"""Binds `date + INTERVAL n unit`, DATE_ADD, TIMESTAMPDIFF and their relatives."""
+"""Binds `date + INTERVAL n unit`."""
 
 from __future__ import annotations
 
 import re
 from decimal import Decimal
-from functools import partial
 
 from sqlglot import exp
 
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds_syntax, make_call
+from aurora_mysql.sql.bind.functions.calls import make_call
+from aurora_mysql.sql.bind.names import unit_name
 from aurora_mysql.sql.bind.operations.implicit_casts import ANY_DATETIME, cast_implicitly
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.functions.scalar.intervals import (
-    DATE_UNITS,
-    MAX_YEARS,
-    PER_YEAR,
-    SAFE_DATE,
-    derive_shifted_type,
-    unit_name,
-)
 from aurora_mysql.sql.parse.meta_keys import PARAM
-from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
+from aurora_mysql.sql.type_rules.temporal import DATE_UNITS, MAX_YEARS, PER_YEAR, SAFE_DATE, derive_shifted_type
 
 _INTEGER = re.compile(r"-?[0-9]{1,9}")
 
 
-def _bind_shift(binder: Binder, value: Expr, amount: Expr, unit: str, sign: int) -> Expr:
+def bind_shift(binder: Binder, value: Expr, amount: Expr, unit: str, sign: int) -> Expr:
     """Bind `value + sign * INTERVAL amount unit`. The keywords are the unit, the sign, and a pinned amount or None."""
     if value.is_placeholder and unit not in DATE_UNITS:
         value = cast_implicitly(value, ANY_DATETIME)
@@ -65,28 +57,4 @@ def bind_interval(binder: Binder, value: exp.Expression, interval: exp.Interval,
     if isinstance(amount, exp.Literal) and not amount.is_string and amount.this.startswith("-"):
         amount = exp.Neg(this=exp.Literal.number(amount.this[1:]))
     count = binder.bind(amount.this if isinstance(amount, exp.Paren) else amount, scope)
-    return _bind_shift(binder, binder.bind(value, scope), count, unit_name(interval.args["unit"]), sign)
-
-
-def _bind_date_add(sign: int, binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
-    """Bind a function of a value and an interval, or a number of days."""
-    value, step = node.expressions
-    if isinstance(step, exp.Interval):
-        return bind_interval(binder, value, step, sign, scope)
-    return _bind_shift(binder, binder.bind(value, scope), binder.bind(step, scope), "DAY", sign)
-
-
-binds_syntax("adddate")(partial(_bind_date_add, 1))
-binds_syntax("subdate")(partial(_bind_date_add, -1))
-
-
-@binds_syntax("timestampadd")
-def _bind_timestampadd(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
-    unit, amount, value = node.expressions
-    return _bind_shift(binder, binder.bind(value, scope), binder.bind(amount, scope), unit_name(unit), 1)
-
-
-@binds_syntax("timestampdiff")
-def _bind_timestampdiff(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
-    unit, *values = node.expressions
-    return make_call("timestampdiff", types.INT, [binder.bind(one, scope) for one in values], unit_name(unit))
+    return bind_shift(binder, binder.bind(value, scope), count, unit_name(interval.args["unit"]), sign)

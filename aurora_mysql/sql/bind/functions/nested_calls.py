@@ -17,7 +17,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import Expr, strip_labels
 from aurora_mysql.sql.bound_tree.operators import RepeatedCall
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 

@@ -149,10 +149,6 @@ def _make_keys(name: str, args: Sequence[Expr]) -> Sequence[Expr]:
     return (make_number(args[0]),) if name in ("sum", "avg") else ()
 
 
-def _bind_bits_as_number(binder: Binder, e: Expr) -> Expr:
-    return bind_cast_to(binder, e, exp.DataType(this=exp.DType.UBIGINT))
-
-
 def _bind_group_concat(binder: Binder, node: exp.GroupConcat, scope: Scope) -> GroupConcat:
     context, inner, ordered, written = binder.context, node.this, [], node.args.get("separator")
     separator = "," if written is None else context.pin(binder.bind(written, scope))
@@ -170,7 +166,8 @@ def _bind_group_concat(binder: Binder, node: exp.GroupConcat, scope: Scope) -> G
         key = binder.bind(one.this, scope) if position is None else items[position]
         order.append(make_order_term(key, descends=bool(one.args.get("desc"))))
     if order or is_distinct:  # MySQL reads a BIT column as a number only if it sorts the values.
-        items = [_bind_bits_as_number(binder, e) if e.type.kind == "bit" and e.type.declared else e for e in items]
+        to = exp.DataType(this=exp.DType.UBIGINT)
+        items = [bind_cast_to(binder, e, to) if e.type.kind == "bit" and e.type.declared else e for e in items]
     result = inherit_collation(context.settings, items, types.STRING)
     return GroupConcat(
         result.type,

@@ -131,7 +131,7 @@ def bind_column_coercion(binder: Binder, node: exp.Expression, scope: Scope) -> 
     return e if is_text else bind_for_column(e, target)
 
 
-def bind_for_column(e: Expr, target: str) -> Expr:
+def bind_for_column(e: Expr, target: types.TypeKind) -> Expr:
     """Convert `e` for a column or a stored function's parameter of the kind `target`."""
     if not column_coercion.needs_conversion(e.type, target) and not (e.branch_scale and target in ("string", "binary")):
         return e

@@ -12,9 +12,9 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Parameter, RepeatedParameter
 from aurora_mysql.sql.bound_tree.operators import IntegerRangeCheck
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
-from aurora_mysql.sql.functions.scalar.temporal_conversion import derive_precision, list_strings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
+from aurora_mysql.sql.type_rules.temporal import derive_precision, list_strings
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal_numbers import number_to_datetime
 

@@ -85,11 +85,12 @@ def _find_plain_pattern(context: BindContext, pattern: Typed) -> str | None:
 
 def _can_search_prefix(context: BindContext, collation: str, e: Expr, pattern: Expr) -> bool:
     """Return True if the column has an index and the pattern has a prefix, on which the plan then depends."""
-    table = e.origin.relation and e.origin.relation.table
+    assert e.origin is not None
+    table = None if e.origin.relation is None else e.origin.relation.table
     has_one_level = is_ci(collation) and not is_accent_sensitive(collation)
     if not (has_one_level or is_binary_collation(collation)):
         return False
-    if table is not None and all(e.origin.column.name not in index.columns for index in table.indexes):
+    if table is not None and all(e.origin.name not in index.columns for index in table.indexes):
         return False
     while pattern.args and not isinstance(pattern, BoundCase):
         pattern = pattern.args[0]

@@ -17,11 +17,11 @@ from aurora_mysql.sql.bind.operations.mixed_lists import try_bind_mixed_in
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import Expr, mark_unsupported
-from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListParameter, ListValues
+from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListParameter, ListValues, ShortListIn
 from aurora_mysql.sql.bound_tree.predicates import LongInList
 from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import row_items
-from aurora_mysql.sql.parse.parser import LIST_PARAM, ROW_LIST_PARAMS, literal_text
+from aurora_mysql.sql.parse.parser import IS_SHORT_LIST, LIST_PARAM, ROW_LIST_PARAMS, literal_text
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
 from aurora_mysql.sql.result import Value
@@ -47,6 +47,8 @@ def try_bind_in(context: BindContext, node: exp.In, subjects: list[Expr], scope:
         return None
     if (values := _find_mixed_values(context, node)) is not None:
         return try_bind_mixed_in(context, subjects[0], values)
+    if IS_SHORT_LIST.get(literals[0]):  # a sample's plan has shown that the values need no conversion
+        return ShortListIn(types.BOOL, subjects, operation="in", source=describe_list(literals[0]))
     if all(_takes_list(context, *pair) for pair in zip(subjects, literals, strict=True)):
         return ListIn(types.BOOL, subjects, operation="in", lists=list(map(describe_list, literals)))
     return None if has_rows else try_bind_mixed_in(context, subjects[0], _pinned_list(context, literals[0]))

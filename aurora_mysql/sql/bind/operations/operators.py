@@ -14,7 +14,7 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import make_condition
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
+from aurora_mysql.sql.bound_tree.operators import ArithmeticOperation, BoundArithmetic
 from aurora_mysql.sql.bound_tree.predicates import And, Or
 from aurora_mysql.sql.parse.fingerprint import count_digits
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
@@ -32,10 +32,12 @@ from aurora_mysql.sql.type_rules.numbers import (
 )
 from aurora_mysql.sql.type_rules.types import SqlType
 
+_OPERATIONS: dict[type, ArithmeticOperation] = {exp.Add: "add", exp.Sub: "sub", exp.Mul: "mul"}
+
 
 def _bind_numbers(
     binder: Binder,
-    operation: str,
+    operation: ArithmeticOperation,
     args: Sequence[Expr],
     derive_type: Callable[[SqlType, SqlType], SqlType],
 ) -> Expr:
@@ -71,9 +73,10 @@ def _bind_sides(binder: Binder, node: exp.Binary, scope: Scope) -> tuple[Expr, E
 @binds(exp.Mul)
 def bind_arithmetic(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
     """Bind +, - or * of numbers."""
-    is_signed = node.key == "sub" and SqlMode.NO_UNSIGNED_SUBTRACTION in binder.context.settings.sql_mode
-    derive_type = partial(derive_arithmetic_type, node.key, is_signed=is_signed)
-    return _bind_numbers(binder, node.key, _bind_sides(binder, node, scope), derive_type)
+    operation = _OPERATIONS[type(node)]
+    is_signed = operation == "sub" and SqlMode.NO_UNSIGNED_SUBTRACTION in binder.context.settings.sql_mode
+    derive_type = partial(derive_arithmetic_type, operation, is_signed=is_signed)
+    return _bind_numbers(binder, operation, _bind_sides(binder, node, scope), derive_type)
 
 
 @binds(exp.Div)

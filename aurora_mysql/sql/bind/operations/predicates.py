@@ -29,6 +29,7 @@ from aurora_mysql.sql.bound_tree.conversions import (
 )
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Let, Unsupported, share
 from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, Or, RepeatedOr, TruthTest, is_null, negate
+from aurora_mysql.sql.bound_tree.subqueries import QueryOperation
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 from aurora_mysql.sql.parse.samples import REPETITION, Repetition
 from aurora_mysql.sql.parse.trees import make_node
@@ -75,9 +76,10 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
     operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
     left, right = map(row_items, sides)
     if isinstance(sides[1], exp.Any | exp.All):
-        if left is not None and (operator, sides[1].key) not in (("=", "any"), ("<>", "all")):
+        operation: QueryOperation = "all" if isinstance(sides[1], exp.All) else "any"
+        if left is not None and (operator, operation) not in (("=", "any"), ("<>", "all")):
             raise mysql_error(ER.OPERAND_COLUMNS, 1)
-        return compare_with_query(binder, sides[1].key, operator, left or sides[:1], unwrap(sides[1].this), scope)
+        return compare_with_query(binder, operation, operator, left or sides[:1], unwrap(sides[1].this), scope)
     if all(isinstance(unwrap(side), exp.Query) for side in sides) and any(map(selects_several, sides)):
         return compare_with_query(binder, "with_row", operator, sides[:1], unwrap(sides[1]), scope)
     for row, other, mirrored in ((left, sides[1], operator), (right, sides[0], _MIRRORED.get(operator, operator))):
@@ -143,11 +145,9 @@ def _unify_range(context: BindContext, args: Sequence[Expr]) -> Sequence[Expr]:
     if any(one.type.temporal for one in args):
         has_number = any(one.type.numeric and not one.is_literal for one in args)
         return [make_number(one) if has_number and one.type.temporal else one for one in args]
-    if e.type.kind == "json" and low.type.numeric and high.type.numeric:
-        return list(map(make_double, args))  # BETWEEN doesn't use JSON comparison.
     if e.type.textual and (low.type.numeric or high.type.numeric):
-        # One numeric limit makes both comparisons numeric.
-        if e.type.kind == "string" and all(one.type.numeric or one.type.textual for one in args):
+        # One numeric limit makes both comparisons numeric, also for JSON.
+        if e.type.kind != "binary" and all(one.type.numeric or one.type.textual for one in args):
             return list(map(make_double, args))
         return [e, *(make_number(one) if one.type.textual else one for one in (low, high))]
     return list(map(make_searched, args)) if all(one.type.kind in ("json", "string") for one in args) else args
@@ -199,9 +199,11 @@ def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expre
     else:
         for value in values:
             check_comparison(context, "=", e, value, is_listed=len(values) > 1)
-        converts_nothing = is_integer_list(e, values) or e.type.kind == last.type.kind == "string"
-        if last.param_index is not None and e.origin is not None and converts_nothing:
-            context.plan_ctx.repeatable_params.add(last.param_index)
+        is_text = e.type.kind == last.type.kind == "string"
+        is_integer = e.type.kind in ("int", "uint") and is_integer_list(e, values)
+        filters_column = e.origin is not None and scope.clause == "where clause"
+        if last.param_index is not None and filters_column and (is_text or is_integer):
+            context.plan_ctx.listable_params.add(last.param_index)
     return make_comparer(context).compare_with_list(e, values)
 
 

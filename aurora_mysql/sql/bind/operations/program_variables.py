@@ -12,14 +12,12 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import needs_cast
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, SuppliedValue
-from aurora_mysql.sql.functions.builtins import select_names
 from aurora_mysql.sql.functions.column_coercion import find_variable
-from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
+from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.type_rules.program_variables import derive_variable_type
+from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal_text import read_moment
-
-_READS_CONSTANT = select_names(lambda function: function.needs_constants)
 
 
 def bind_program_variable(binder: Binder, node: exp.Expression, declared: ColumnType, scope: Scope) -> Expr:
@@ -29,7 +27,7 @@ def bind_program_variable(binder: Binder, node: exp.Expression, declared: Column
         return SuppliedValue(t, operation="supplied", index=parameter[0], has_literals=t.textual)
     user = node.parent
     function = user.name.lower() if isinstance(user, exp.Anonymous) else ""
-    needs_constant = function in _READS_CONSTANT or (function == "unix_timestamp" and t.kind == "string")
+    needs_constant = get_properties(function).needs_constants or (function == "unix_timestamp" and t.kind == "string")
     if function in ("round", "truncate") and node.index == 1 and binder.context.plan_ctx.stores_values:
         # MySQL shows all decimals of the first argument, but stores only the remaining ones.
         needs_constant = isinstance(user, exp.Anonymous) and _is_outermost_item(user)

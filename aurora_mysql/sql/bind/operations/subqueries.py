@@ -22,9 +22,9 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, Select, SeparateQuery
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource
-from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, RowItem, Scalar
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, QueryOperation, RowItem, Scalar
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
-from aurora_mysql.sql.functions.builtins import is_lazy, is_volatile_call
+from aurora_mysql.sql.functions.lookup import get_properties, is_volatile_call
 from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
@@ -102,13 +102,13 @@ def bind_exists(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
 
 def compare_with_query(
     binder: Binder,
-    operation: str,
+    operation: QueryOperation,
     operator: ComparisonOperator,
     left: Sequence[exp.Expression],
     node: exp.Expression,
     scope: Scope,
 ) -> Expr:
-    """Bind the comparison of `left` with the rows of a query. `QueryComparison` lists the operations."""
+    """Bind the comparison of `left` with the rows of a query."""
     has_limit = node.args.get("limit") is not None
     if operation != "with_row":
         if has_limit and isinstance(node, exp.Select | exp.SetOperation):
@@ -202,7 +202,7 @@ def _is_conditional(node: exp.Expression) -> bool:
     """Return True if an enclosing expression may not need the value of `node`."""
     parent = node.parent
     while isinstance(parent, exp.Subquery) or not (parent is None or isinstance(parent, exp.Query)):
-        is_choice = isinstance(parent, exp.Anonymous) and is_lazy(call_name(parent))
+        is_choice = isinstance(parent, exp.Anonymous) and get_properties(call_name(parent)).is_lazy
         if isinstance(parent, exp.Case | exp.If | exp.Or) or is_choice:
             return True
         parent = parent.parent

@@ -24,7 +24,7 @@ from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
 from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.functions.builtins import select_names
+from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
@@ -36,7 +36,6 @@ from aurora_mysql.sql.udf.numeric import leading_number
 #: The digits before the point of a DECIMAL user variable whose value is not known yet.
 _VARIABLE_DIGITS = 20
 _SECONDS = types.fixed_double(6)
-_READS_CHARSET = select_names(lambda function: function.inspects_string)
 
 
 def bind_session_value(
@@ -112,7 +111,7 @@ def _stands_alone(node: exp.Parameter) -> bool:
     user = node.parent.parent if isinstance(node.parent, exp.Alias) else node.parent
     if isinstance(user, exp.Select):
         return user.parent is None
-    return isinstance(user, exp.Expression) and call_name(user) in _READS_CHARSET
+    return isinstance(user, exp.Expression) and get_properties(call_name(user)).inspects_string
 
 
 @binds(exp.Placeholder)

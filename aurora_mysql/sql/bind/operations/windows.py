@@ -5,27 +5,28 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from decimal import Decimal
+from typing import get_args
 
 from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.named_windows import UNNAMED, resolve_window
+from aurora_mysql.sql.bind.names import unit_name
 from aurora_mysql.sql.bind.operations.aggregates import bind_aggregate_call, check_no_window
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.analysis import has_subquery
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge, make_order_term
+from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge, FrameSide, make_order_term
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.aggregates import WINDOW_ONLY, call_name, contains_window, is_aggregate
-from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import unify_types
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal import interval_parts
 
-_FRAME_SIDES = ("PRECEDING", "CURRENT", "FOLLOWING")
+_FRAME_SIDES: tuple[FrameSide, ...] = get_args(FrameSide)
 _FRAME_DISTANCE = re.compile(r"[+-]?([0-9]{1,65}(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,2})?")
 _MIN_ARGUMENTS = {"ntile": 1, "lag": 1, "lead": 1, "first_value": 1, "last_value": 1, "nth_value": 2}
 
@@ -48,7 +49,7 @@ def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> Expr:
     if frame is not None:
         _check_frame(frame, ordered, label)
         start, end = (_bind_edge(binder, frame, which, scope, label) for which in ("start", "end"))
-        e.frame = Frame(str(frame.args["kind"]).upper(), start, end)
+        e.frame = Frame("ROWS" if str(frame.args["kind"]).upper() == "ROWS" else "RANGE", start, end)
         for distance in (edge.distance for edge in (start, end) if edge.distance and not edge.unit):
             if e.frame.kind == "ROWS" and not distance.isdecimal():
                 binder.context.warn_extension(mysql_error(ER.WINDOW_FRAME_ILLEGAL, label))
@@ -115,10 +116,16 @@ def _check_count(context: BindContext, name: str, args: Sequence[Expr]) -> None:
             context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, name))
 
 
+def _read_side(frame: exp.Expression, which: str) -> FrameSide:
+    written = str(frame.args.get(f"{which}_side")).upper()
+    return next((side for side in _FRAME_SIDES if side == written), "CURRENT")
+
+
 def _check_frame(frame: exp.Expression, ordered: list[Expr], label: str) -> None:
     """Raise MySQL's error if the bounds of the window `label` contradict each other or its ORDER BY values."""
     bounds = [frame.args["start"], frame.args.get("end")]
-    start, end = (str(frame.args.get(side) or "CURRENT").upper() for side in ("start_side", "end_side"))
+    start = _read_side(frame, "start")
+    end = _read_side(frame, "end")
     is_unbounded = [isinstance(bound, str) and bound.upper() == "UNBOUNDED" for bound in bounds]
     if is_unbounded[0] and start == "FOLLOWING":
         raise mysql_error(ER.WINDOW_FRAME_START_ILLEGAL, label)
@@ -142,7 +149,8 @@ def _check_frame(frame: exp.Expression, ordered: list[Expr], label: str) -> None
 
 def _bind_edge(binder: Binder, frame: exp.Expression, which: str, scope: Scope, label: str) -> FrameEdge:
     """Bind the "start" or "end" of a frame. Raises 1210, 3586 or 3590 for an invalid distance."""
-    node, side = frame.args.get(which), str(frame.args.get(f"{which}_side") or "CURRENT").upper()
+    node = frame.args.get(which)
+    side = _read_side(frame, which)
     if node is None or isinstance(node, str):
         return FrameEdge(side)
     unit = unit_name(node.args["unit"]) if isinstance(node, exp.Interval) else ""

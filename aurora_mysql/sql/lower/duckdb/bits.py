@@ -1,11 +1,10 @@
-"""Lowers the bit operators, BIT_COUNT and the bit aggregates, which work on 64-bit integers or on binary strings."""
+"""Lowers the bit operators and the bit aggregates, which work on 64-bit integers or on binary strings."""
 
 from __future__ import annotations
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_unsigned, evaluate_once
-from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 
 _SYMBOLS = {"bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^"}
@@ -61,11 +60,3 @@ def lower_bit_aggregate(name: str, e: TypedSql, over: str) -> str:
     neutral_bits = f"CAST(repeat('{int(name == 'bit_and')}', {8 * length}) AS BIT)"
     bits = f"CAST(NULLIF({e.sql}, ''::BLOB) AS BIT)"
     return f"CAST(COALESCE({name}({bits}){over}, {neutral_bits}) AS BLOB)"
-
-
-@lowers_call("bit_count")
-def _lower_bit_count(call: SqlCall) -> str:
-    if not call.args[0].is_binary_string:
-        return f"CAST(bit_count({as_unsigned(call.args[0])}) AS BIGINT)"
-    # The extra zero byte is there because DuckDB's bit strings can't be empty.
-    return f"bit_count(CAST({call.args[0].sql} || from_hex('00') AS BIT))"

@@ -7,9 +7,10 @@ Arithmetic and most functions use the number, and so give the scale of the whole
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.bound_tree.operators import BoundCase
+from aurora_mysql.sql.bound_tree.operators import BoundCase, Case, Coalesce
 from aurora_mysql.sql.lower.duckdb.arithmetic import narrow_branches
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
 from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation, strip_inherited_collation
@@ -60,6 +61,22 @@ def _lower_coalesce(lowering: Lowering, node: Expr) -> str | TypedSql:
     return "NULL" if node.type.kind == "null" else strip_inherited_collation(e, args)
 
 
+@lowers(Coalesce)
+def _lower_converted_coalesce(lowering: Lowering, node: Coalesce) -> str:
+    return f"COALESCE({', '.join(e.sql for e in lowering.lower_args(node))})"
+
+
+@lowers(Case)
+def _lower_converted_case(lowering: Lowering, node: Case) -> str:
+    conditions = list(map(lowering.lower_condition, node.args[:-1:2]))
+    return _write_case(conditions, [lowering.lower(e).sql for e in (*node.args[1::2], node.args[-1])])
+
+
+def _write_case(conditions: Sequence[str], results: Sequence[str]) -> str:
+    body = " ".join(f"WHEN {test} THEN {result}" for test, result in zip(conditions, results, strict=False))
+    return f"CASE {body} ELSE {results[-1]} END"
+
+
 @lowers("nullif")
 def _lower_nullif(lowering: Lowering, node: Expr) -> TypedSql:
     value, is_equal = lowering.lower_args(node)
@@ -70,12 +87,7 @@ def _lower_nullif(lowering: Lowering, node: Expr) -> TypedSql:
 
 @lowers(BoundCase)
 def _lower_case(lowering: Lowering, node: BoundCase) -> TypedSql:
-    conditions = list(map(lowering.lower_condition, node.conditions))
-
-    def choose(sqls: list[str]) -> str:
-        body = " ".join(f"WHEN {test} THEN {result}" for test, result in zip(conditions, sqls, strict=False))
-        return f"CASE {body} ELSE {sqls[-1]} END"
-
+    choose = partial(_write_case, list(map(lowering.lower_condition, node.conditions)))
     results = list(map(lowering.lower, node.results))
     e, narrow = lower_choice(node, results, choose), narrow_branches(results, node.type)
     e.narrow_sql = choose(narrow) if narrow else ""

@@ -45,9 +45,10 @@ def read_column(lowering: Lowering, column: RelationColumn) -> TypedSql:
 
 @lowers(ColumnRef, "column", shares_operands=False)
 def _lower_column(lowering: Lowering, node: Expr) -> TypedSql:
-    if isinstance(node, ColumnRef) and node.origin is None:
+    if node.origin is None:
+        assert isinstance(node, ColumnRef)
         return lowering.names.compared_row[node.position]
-    if node.operation == "stored_column":
+    if node.operation != "column":
         lowering.record_table(node.origin.relation)
         return TypedSql(lowering.names.columns[node.origin].sql, node.type)
     e = read_column(lowering, node.origin)

@@ -21,9 +21,12 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_calendar_datetime,
     as_datetime,
     as_double,
+    as_integer,
     as_json,
     as_number,
+    as_stored_string,
     as_string,
+    as_unsigned,
     evaluate_once,
     round_to_display_scale,
     text_literal,
@@ -41,7 +44,7 @@ from aurora_mysql.sql.udf.numeric import leading_number_text
 @lowers(Relabel, Unsupported, shares_operands=False)
 def _lower_label(lowering: Lowering, node: Expr) -> str | TypedSql:
     e = lowering.lower(node.args[0])
-    return e.sql if node.operation and isinstance(node, Relabel) else e
+    return e if isinstance(node, Unsupported) else e.sql if node.operation else replace(e)
 
 
 @lowers(Let)
@@ -90,7 +93,11 @@ _CONVERSIONS: dict[Target, Callable[[TypedSql], str | TypedSql]] = {
     "condition": as_boolean,
     "number": as_number,
     "double": as_double,
+    "integer": as_integer,
+    "bits": as_unsigned,
+    "count": lambda e: f"greatest({as_integer(e)}, 0)",
     "text": as_string,
+    "stored_text": as_stored_string,
     "bytes": as_blob,
     "json": as_json,
     "datetime": lambda e: as_calendar_datetime(e) if e.type.numeric else as_datetime(e),

@@ -74,7 +74,7 @@ def _lower_column(lowering: Lowering, node: GroupedColumn) -> str | TypedSql:
     block = lowering.names.blocks[node.block]
     column = node.column
     e = lowering.lower(column)
-    if (value := _get_group(lowering, node.block).columns.get(column.origin)) is not None:
+    if column.origin and (value := _get_group(lowering, node.block).columns.get(column.origin)) is not None:
         return value
     # DuckDB's any_value() skips NULLs, and so would combine the columns of different rows.
     return f"first({e.sql}{block.write_read_order() if node.is_ordered else ''})"

@@ -7,7 +7,15 @@ from functools import partial
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
-from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListParameter, ListValues, MixedIn, RepeatedCall
+from aurora_mysql.sql.bound_tree.operators import (
+    ListCase,
+    ListIn,
+    ListParameter,
+    ListValues,
+    MixedIn,
+    RepeatedCall,
+    ShortListIn,
+)
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import warn_conversion
 from aurora_mysql.sql.lower.duckdb.branches import lower_choice
@@ -21,6 +29,7 @@ from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, common_collation
+from aurora_mysql.sql.type_rules.comparisons import can_fold
 
 #: The column name of a list value in the subquery that unnests the list.
 _VALUE = "listed_"
@@ -76,6 +85,21 @@ def _lower_list_in(lowering: Lowering, node: ListIn) -> str:
     ]
     subject, lists = ", ".join(side for side, _ in sides), ", ".join(f"unnest({values})" for _, values in sides)
     return f"({subject if len(sides) == 1 else f'({subject})'} IN (SELECT {lists}))"
+
+
+@lowers(ShortListIn)
+def _lower_short_list_in(lowering: Lowering, node: ShortListIn) -> str:
+    """Return a plain condition. DuckDB tests a subquery after the other conditions, which may warn or fail."""
+    builder = lowering.builder
+    e = lowering.lower(node.args[0])
+    if e.type.numeric or can_fold(e):
+        subject, values = _list_operands(builder, e, node.source)
+    else:
+        value = TypedSql(_VALUE, types.STRING)
+        collation = common_collation(e, value, "=", builder.settings.collation_connection)
+        subject, item = string_operands(builder, e, value, "=", collation)
+        values = f"list_transform({_bind_list(builder, node.source)}, lambda {_VALUE}: {item})"
+    return f"list_contains({values}, {subject})"
 
 
 @lowers(ListCase, shares_operands=False)

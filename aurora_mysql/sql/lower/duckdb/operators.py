@@ -17,7 +17,7 @@ from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.catalog.duckdb_schema import key_collation
 from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.sql.bound_tree.conversions import Conversion
-from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr
 from aurora_mysql.sql.bound_tree.predicates import BinaryTest, Comparison, JsonComparison, TolerantComparison
 from aurora_mysql.sql.lower.duckdb import wide_decimals, zero_dates
 from aurora_mysql.sql.lower.duckdb.builder import Builder
@@ -197,7 +197,7 @@ def _compare_with_zero(operator: str, order: str, a: TypedSql, c: TypedSql) -> s
 
 @lowers(Comparison, JsonComparison)
 def _lower_comparison(lowering: Lowering, node: BinaryTest) -> str:
-    if node.operation in ("is", "isnull"):
+    if node.operator == "<=>" and node.args[1].type.kind == "null" and isinstance(node.args[1], Constant):
         return f"({lowering.lower(node.args[0]).sql} IS NULL)"
     return compare(lowering, node.operator, node.args, node.collation if isinstance(node, Comparison) else None)
 

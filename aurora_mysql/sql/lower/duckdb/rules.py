@@ -7,6 +7,7 @@ from aurora_mysql.sql.lower.duckdb import (  # noqa: F401
     arithmetic,
     bits,
     branches,
+    calls,
     casts,
     columns,
     conversions,
@@ -16,11 +17,11 @@ from aurora_mysql.sql.lower.duckdb import (  # noqa: F401
     long_lists,
     operators,
     predicates,
+    row_calls,
     subqueries,
     windows,
 )
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.functions import builtins  # noqa: F401
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.queries.dispatch import lower_query
 from aurora_mysql.sql.plan.joins import AccessPlanner

@@ -134,7 +134,7 @@ def _find_equated(e: Expr, counterparts: _Counterparts) -> frozenset[RelationCol
     """Return the two columns that `e` equates, or None for any other condition."""
     if e.operation != "eq" or [arg.operation for arg in e.operands] != ["column"] * 2:
         return None
-    return frozenset(counterparts.get(arg.origin, arg.origin) for arg in e.operands)
+    return frozenset(counterparts.get(arg.origin, arg.origin) for arg in e.operands if arg.origin)
 
 
 def _lower_with_windows(

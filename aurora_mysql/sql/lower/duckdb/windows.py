@@ -7,7 +7,6 @@ from decimal import Decimal
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge
-from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.aggregates import write_aggregate
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
@@ -17,6 +16,7 @@ from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import BlockSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.temporal import MAX_YEARS
 
 _BY_POSITION, _BY_FRAME_POSITION = ("row_number", "ntile", "lag", "lead"), ("first_value", "last_value", "nth_value")
 _BY_RANK = ("rank", "dense_rank", "percent_rank", "cume_dist")

@@ -34,6 +34,7 @@ MAX_INSTRUCTIONS = 20_000
 RESULT = BufferId(0)
 #: Code names its tables by placeholders, so that the core can share it between databases. No table has such an id.
 _FIRST_PLACEHOLDER = 1 << 62
+_ENCODER = json.JSONEncoder(check_circular=False)
 #: This can't match inside a JSON string, where quotes are escaped.
 _TABLE_ID = re.compile(r'"table": (\d+)')
 
@@ -206,8 +207,10 @@ class Assembler:
             "is_locking": self.is_locking,
             "found_rows": self.found_rows,
         }
-        text, constants = json.dumps(code, check_circular=False), tuple(value for _, value in self._constants.values())
-        text = _TABLE_ID.sub(lambda found: f'"table": {placeholders.get(int(found[1]), found[1])}', text)
+        constants = tuple([value for _, value in self._constants.values()])
+        text = _TABLE_ID.sub(
+            lambda found: f'"table": {placeholders.get(int(found[1]), found[1])}', _ENCODER.encode(code)
+        )
         try:
             native = _native.Program(
                 text,

@@ -37,8 +37,8 @@ class BlockCompiler:
         self._compiler, self._code, self._select = compiler, compiler.code, select
         reference = compiler.planner.plan(select)
         compiler.merged.update(reference.merged)
-        self._input_order = list(expand_order(select.input_order, compiler.merged))
-        self._order = list(expand_order(select.order, compiler.merged))
+        self._input_order = expand_order(select.input_order, compiler.merged)
+        self._order = expand_order(select.order, compiler.merged)
         is_plain, whole_order = select.groups is None and not select.windows, [*self._order, *self._input_order]
         # The first of several equal rows supplies the sort keys that are not selected.
         sorts_last = is_plain and bool(select.distinct) and not covers(select.distinct, select.order)
@@ -104,7 +104,7 @@ class BlockCompiler:
             )
 
     def _list_plans(self, reference: BlockPlan) -> list[BlockPlan]:
-        compiler, select, reads = self._compiler, self._select, list(reference.loops.list_reads())
+        compiler, select, reads = self._compiler, self._select, reference.loops.list_reads()
         if compiler.locks is None and (plan := plan_runs(select, reference, compiler.planner.dependencies)):
             return [plan]
         if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source, _ in reads):
@@ -230,7 +230,7 @@ class BlockCompiler:
         def append() -> None:
             values = [term.value for term in terms]
             self._remember([*self._select.items, *values] if self._is_stateful(values) else values)
-            keys = self._compiler.compile_all(term.key for term in terms)
+            keys = self._compiler.compile_all([term.key for term in terms])
             if count is not None:
                 with code.skippable() as is_needed:
                     self._jump_if(count, "<", self._wanted, is_needed)

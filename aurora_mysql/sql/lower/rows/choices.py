@@ -108,11 +108,11 @@ class ChoiceCompiler:
 
     def _list_subquery_reads(self, loop: Loop) -> list[tuple[Source, Loop]]:
         """Return the loops of the subquery whose values `loop` searches, which cost as much as outer loops."""
-        for one in loop.search.list_restrictions() if loop.search else ():
+        for one in loop.search.restrictions if loop.search else ():
             if isinstance(one.query, Select):
                 plan = add_alternatives(self._compiler.planner.plan(one.query))
                 self._compiler.merged.update(plan.merged)
-                return list(plan.loops.list_reads())
+                return plan.loops.list_reads()
         return []
 
     def _describe_reads(self, source: Source, loop: Loop) -> list[native.Read]:
@@ -121,7 +121,7 @@ class ChoiceCompiler:
         return list(filter(None, (self._describe_search(source, one) for one in loop.searches if one.is_restricted)))
 
     def _describe_search(self, source: TableSource, search: Search) -> native.Read | None:
-        values = tuple(value for one in search.list_restrictions() for value in one.values)
+        values = [value for one in search.restrictions for value in one.values]
         inputs = self._compiler.planner.dependencies.find_all(values, self._compiler.merged)
         if not search.has_subquery and not any(owner in self._numbers for owner, _ in inputs):
             number = self._numbers[source].setdefault((*search.index_names, *values), len(self._probes))

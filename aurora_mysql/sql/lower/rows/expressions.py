@@ -220,7 +220,7 @@ class ExpressionCompiler:
         self.known = outer
 
     def compile_all(self, exprs: Iterable[Expr]) -> list[Register]:
-        return [self.compile(expr) for expr in exprs]
+        return list(map(self.compile, exprs))
 
     def jump_unless(self, conditions: Iterable[Expr], label: Label) -> None:
         """Jump at the first condition that is false or NULL."""
@@ -362,7 +362,8 @@ class ExpressionCompiler:
 
     def _compile_comparison(self, expr: Comparison) -> Register:
         is_sorted = expr.operator in _ORDERED
-        left, right = (self.compile_key(side, expr.collation, is_sorted=is_sorted) for side in expr.args)
+        left = self.compile_key(expr.args[0], expr.collation, is_sorted=is_sorted)
+        right = self.compile_key(expr.args[1], expr.collation, is_sorted=is_sorted)
         return self.code.compute(instructions.compare, expr.operator, left, right)
 
     def load_list(self, index: int) -> BufferId:

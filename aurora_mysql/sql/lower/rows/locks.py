@@ -88,9 +88,8 @@ class _Read:
     searches: Sequence[Search]
     is_optional: bool
 
-    def list_values(self) -> Iterator[Expr | Query]:
-        for one in (one for search in self.searches for one in search.list_restrictions()):
-            yield from one.values if one.query is None else (one.query,)
+    def list_values(self) -> list[Expr | Query]:
+        return [value for search in self.searches for value in search.list_values()]
 
 
 class _RangeCompiler:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
+from itertools import repeat
 
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
@@ -42,9 +43,8 @@ class LoopCompiler:
         counted: the loops whose first rows the block only counts.
     """
 
-    def __init__(self, compiler: ExpressionCompiler, plans: Sequence[BlockPlan], later: Iterable[Expr]) -> None:
+    def __init__(self, compiler: ExpressionCompiler, plans: Sequence[BlockPlan], later: Sequence[Expr]) -> None:
         self._compiler, self._code = compiler, compiler.code
-        later = list(later)
         kept = compiler.planner.dependencies.find_all(later, compiler.merged)
         evaluated = [one for plan in plans for one in plan.loops.list_expressions()]
         used = kept | compiler.planner.dependencies.find_all(evaluated, compiler.merged)
@@ -57,12 +57,12 @@ class LoopCompiler:
                 continue
             if not isinstance(source, TableSource | DerivedSource | SuppliedSource):
                 raise NeedsDuckDB
-            positions: Sequence[int] = range(1 + max((at for owner, at in used if owner is source), default=-1))
+            positions: Sequence[int] = range(1 + max([at for owner, at in used if owner is source], default=-1))
             if isinstance(source, DerivedSource | SuppliedSource):
                 positions = [ROW_NUMBER, *range(max(source.width, len(positions)))]
             self._registers[source] = self._code.allocate_list(len(positions))
-            compiler.columns.update(zip(((source, at) for at in positions), self._registers[source], strict=True))
-        self.live = sorted(compiler.columns[one] for one in kept if one[0] in self._registers)
+            compiler.columns.update(zip(zip(repeat(source), positions), self._registers[source], strict=True))
+        self.live = sorted([compiler.columns[one] for one in kept if one[0] in self._registers])
 
     def emit(self, nest: Loops, body: Body, wanted: Register | None = None) -> None:
         """Emit loops, which the body probably leaves after `wanted` rows."""
@@ -80,9 +80,10 @@ class LoopCompiler:
     ) -> list[native.Search]:
         """Compile searches, whose values become known, so that each is computed once."""
         compiler = self._compiler
-        restrictions = [one for search in searches for one in search.list_restrictions() if not one.repeated]
-        for value in [value for one in restrictions for value in one.values]:
-            compiler.known[value] = compiler.compile(value)
+        for search in searches:
+            for restriction in search.restrictions:
+                for value in () if restriction.repeated else restriction.values:
+                    compiler.known[value] = compiler.compile(value)
         return [compile_search(compiler, source, one, wanted, len(self._registers.get(source, ()))) for one in searches]
 
     def _add_reading(self, loop: Loop, search: Search, described: native.Search) -> None:
@@ -115,18 +116,22 @@ class LoopCompiler:
         cursor = None if loop.search is None else code.make_cursor()
 
         # As in MySQL's hash join, a key with effects is computed once for each outer row.
-        keys = [key for key in self._list_volatile_keys(loop) if key not in compiler.known]
-        compiler.known.update({key: compiler.compile(key) for key in keys})
-
-        may_hash = compiler.is_repeated and loop.search is None
-        hash_keys = list(list_hash_keys(loop, compiler.planner.dependencies, compiler.merged)) if may_hash else []
-        satisfied = {key.test for key in hash_keys}
+        keys = []
+        for key in self._list_volatile_keys(loop) if loop.filters else ():
+            if key not in compiler.known:
+                keys.append(key)
+                compiler.known[key] = compiler.compile(key)
+        filters = loop.filters
+        hash_keys: list[HashKey] = []
+        if compiler.is_repeated and loop.search is None:
+            hash_keys += list_hash_keys(loop, compiler.planner.dependencies, compiler.merged)
+            filters = [one for one in filters if all(one is not key.test for key in hash_keys)]
 
         def emit_rest() -> None:
             was_repeated = compiler.is_repeated
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
             with code.skippable() as end:
-                compiler.jump_unless([one for one in loop.filters if one not in satisfied], end)
+                compiler.jump_unless(filters, end)
                 for key in keys:
                     compiler.known.pop(key, None)
                 if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):

@@ -170,7 +170,7 @@ def compile_query(
     except RecursionError:
         raise NeedsDuckDB from None
     items = query.items if isinstance(query, Select) else ()
-    text_results = frozenset(at for at, e in enumerate(items) if e.type.kind == "string")
+    text_results = frozenset([at for at, e in enumerate(items) if e.type.kind == "string"])
     is_repeatable = locks is None and not compiler.is_volatile and _has_total_order(query, planner)
     is_dump = is_repeatable and _is_dump(query, planner)
     return replace(code.finish(), text_results=text_results, is_repeatable=is_repeatable, is_dump=is_dump)

@@ -3,18 +3,8 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.lower.rows import calls  # noqa: F401
 from aurora_mysql.sql.lower.rows.expansion import RULES, RowContext
-from aurora_mysql.sql.lower.rows.functions import (  # noqa: F401
-    control_flow,
-    index_searches,
-    information,
-    intervals,
-    json,
-    numeric,
-    string_search,
-    strings,
-    temporal,
-)
 from aurora_mysql.sql.lower.rows.nodes import (
     NoOperationError,
 )
@@ -22,6 +12,7 @@ from aurora_mysql.sql.lower.rows.operations import (  # noqa: F401
     aggregates,
     branches,
     casts,
+    index_searches,
     like,
     operators,
     predicates,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import attrgetter
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import Table
@@ -71,7 +72,7 @@ def _compile_range(compiler: ExpressionCompiler, searched: Range) -> native.Rang
     if searched.high is not None:
         described["high"] = compiler.compile(searched.high.values[0]), searched.high.is_included
     described["skips_nulls"] = skips_nulls
-    described["is_inequality"] = any([one.is_inequality for one in searched.restrictions])
+    described["is_inequality"] = any(map(attrgetter("is_inequality"), searched.restrictions))
     described["starts_with"] = compiler.compile(searched.starts_with.values[0]) if searched.starts_with else None
     return described
 

@@ -41,9 +41,10 @@ def make_column(parts: list[Node]) -> Node:
 
 def is_bare_word(node: exp.Expression) -> bool:
     """Return True if `node` is the unquoted and unqualified name of a function that needs no parentheses."""
-    if not isinstance(node, exp.Column) or node.name.upper() not in BARE_FUNCTIONS:
+    if not isinstance(node, exp.Column) or node.args.get("table"):
         return False
-    return not node.table and not node.this.args.get("quoted")
+    name = node.args["this"].args
+    return not name.get("quoted") and name.get("this", "").upper() in BARE_FUNCTIONS
 
 
 def make_call(name: str | Node, arguments: list[Node]) -> Node:

@@ -72,10 +72,12 @@ def join_with_hints(tokens: list[str]) -> str:
 
 @dataclass(slots=True)
 class Units:
-    """The units that a sample stands for. `folded` is None once the sample's plan has had its attempt."""
+    """The units that a sample stands for. `folded` is None once the sample's plans have had their attempts."""
 
     folded: LongStatement | None
     read_whole: Callable[[], Awaitable[Statement]]
+    #: The next attempt may pass the packed units to a row program.
+    may_pack: bool = True
 
 
 @dataclass(slots=True)
@@ -87,6 +89,7 @@ class Statement:
         tokens: the source text of each token.
         literals: token index -> (kind, value). Kinds: s string, i integer that fits a BIGINT, I longer integer,
             d decimal, D long decimal, f double, p unbound ``?``, ``*i`` and ``*s`` a whole IN list.
+            The kind of a short list has the suffix `parser.SHORT_LIST`.
         type: the first word in upper case, such as SELECT.
         bound_positions: the indexes of the tokens that replaced a ``?``.
         numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.

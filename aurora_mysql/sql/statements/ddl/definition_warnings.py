@@ -12,8 +12,9 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Check, Column, ForeignKey, Index, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
-from aurora_mysql.sql.functions.builtins import select_names, volatility_of
+from aurora_mysql.sql.functions.lookup import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression, referenced_columns

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
-from aurora_mysql.sql.functions.builtins import FUNCTIONS, is_builtin, volatility_of
-from aurora_mysql.sql.functions.registry import Volatility
+from aurora_mysql.sql.functions.lookup import is_builtin, volatility_of
+from aurora_mysql.sql.functions.registry import FUNCTIONS, Volatility
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression, referenced_columns
 
 

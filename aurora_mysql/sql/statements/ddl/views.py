@@ -21,7 +21,7 @@ from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.compiler.queries import compile_select, describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import mark_metadata_only
-from aurora_mysql.sql.functions.builtins import is_builtin
+from aurora_mysql.sql.functions.lookup import is_builtin
 from aurora_mysql.sql.parse.bare_calls import mark_view_text
 from aurora_mysql.sql.parse.ddl.printer import backtick, replace_spans
 from aurora_mysql.sql.parse.folded_names import fold_names

@@ -13,7 +13,7 @@ from aurora_mysql.sql.bind.target_rows import find_first_table
 from aurora_mysql.sql.bind.write_names import Names, is_column_name, substitute
 from aurora_mysql.sql.bind.written_columns import list_matches
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.lookup import find_function
 from aurora_mysql.sql.functions.registry import SAME_STRING
 from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
@@ -124,7 +124,8 @@ class EarlierAssignments:
         return next((column.type for _, column in list_matches(node, self._tables)), None)
 
     def is_read_by(self, alias: str, value: exp.Expression) -> bool:
-        return any((alias.lower(), column.name.lower()) in self._values for column in value.find_all(exp.Column))
+        columns = value.find_all(exp.Column) if self._values else ()
+        return any((alias.lower(), column.name.lower()) in self._values for column in columns)
 
     def substitute(self, alias: str, value: exp.Expression) -> exp.Expression:
         """Return a value for the table `alias` as an expression over the old row. Raises 1436 if it gets too large."""

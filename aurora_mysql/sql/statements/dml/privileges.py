@@ -78,7 +78,7 @@ def _record_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> Non
     else:
         written = [*map(tables.find_deleted, tables.deleted)] or [*tables.stored]
     for node in tables.stored:
-        is_written = any(node is other for other in written)
+        is_written = id(node) in map(id, written)
         _require(tree.key.upper() if is_written else "SELECT", node, plan_ctx)
         if is_written and not tables.deleted:
             mark_target(node)

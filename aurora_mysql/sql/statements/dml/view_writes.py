@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.parse.joins import find_outer_join, list_joins
 from aurora_mysql.sql.parse.meta_keys import REPLACES, ROW_ALIAS, ROW_COLUMNS, VIEW_CHECKS
 from aurora_mysql.sql.parse.portability.extensions import extension
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
 from aurora_mysql.sql.statements.dml.on_duplicate import add_row_alias, add_source_tables
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
@@ -52,8 +53,8 @@ def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flat
 def _list_subquery_tables(tree: exp.Expression, plan_ctx: PlanContext) -> list[tuple[tuple[str, str], bool]]:
     """Return the tables that subqueries read without materializing them, each with True if through a view."""
     reads = []
-    for node in () if isinstance(tree, exp.Insert) else tree.find_all(exp.Table):
-        if is_read_by_subquery(node):
+    for node in () if isinstance(tree, exp.Insert) else list_nodes(tree):
+        if isinstance(node, exp.Table) and is_read_by_subquery(node):
             view = _find_view(node, plan_ctx)
             names = list_merged_names(view, plan_ctx.catalog) if view else [(node.db or plan_ctx.database, node.name)]
             reads += [(name, view is not None) for name in names]

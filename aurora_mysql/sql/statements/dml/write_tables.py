@@ -18,8 +18,13 @@ def filter_stored_relations(tree: exp.Expression, nodes: Iterable[exp.Expression
     """Return the nodes that name a table or view, excluding derived tables, JSON_TABLE and CTEs."""
     with_ = tree.args.get("with_")
     cte_names = {cte.alias.lower() for cte in with_.expressions} if with_ is not None else set()
-    named = (n for n in nodes if isinstance(n, exp.Table) and not isinstance(n.this, exp.JSONTable))
-    return [n for n in named if n.db or n.name.lower() not in cte_names]
+    return [
+        node
+        for node in nodes
+        if isinstance(node, exp.Table)
+        and not isinstance(node.args.get("this"), exp.JSONTable)
+        and (not cte_names or node.db or node.name.lower() not in cte_names)
+    ]
 
 
 class WriteTables:
@@ -53,7 +58,7 @@ class WriteTables:
         return [node for node in self.nodes if node.alias_or_name.lower() == name.lower()]
 
     def is_stored(self, node: exp.Expression) -> bool:
-        return any(node is other for other in self.stored)
+        return id(node) in map(id, self.stored)
 
     def get_database(self, node: exp.Expression) -> str:
         return (node.text("db") or self._plan_ctx.database) if self.is_stored(node) else ""

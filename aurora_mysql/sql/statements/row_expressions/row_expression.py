@@ -21,11 +21,12 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_literals import to_column_literal
 from aurora_mysql.sql.bind.operations.literals import try_literal_bytes
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, RestartInDuckDB, Run
+from aurora_mysql.sql.builtins.scalar.information import store_insert_id, with_defaults
 from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
+from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.functions.column_coercion import of_column
-from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.meta_keys import PARAM
@@ -141,7 +142,7 @@ class RowExpression:
 
     @property
     def _reads_insert_id(self) -> bool:
-        return any(str(call.this).upper() == "LAST_INSERT_ID" for call in self.node.find_all(exp.Anonymous))
+        return "last_insert_id" in map(call_name, list_nodes(self.node))
 
     def begin_execution(self, *, is_shared: bool) -> ExecutionPrograms | None:
         """Return the `programs` for the rows of one execution, if the expression has no program for all executions."""
@@ -313,7 +314,7 @@ def unwrap_last_insert_id(node: exp.Expression) -> tuple[exp.Expression, bool]:
     """Return (x, True) for ``LAST_INSERT_ID(x)``, otherwise (node, False)."""
     if isinstance(node, exp.Paren):
         return unwrap_last_insert_id(node.this)
-    if isinstance(node, exp.Anonymous) and str(node.this).upper() == "LAST_INSERT_ID" and len(node.expressions) == 1:
+    if call_name(node) == "last_insert_id" and len(node.expressions) == 1:
         return node.expressions[0], True
     return node, False
 

@@ -7,7 +7,7 @@ from functools import lru_cache
 from sqlglot import exp
 
 from aurora_mysql.sql.bind.operations.literals import literal_bytes
-from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
+from aurora_mysql.sql.builtins.scalar.regexps import allow_old_syntax
 from aurora_mysql.sql.parse.ddl.stored_expressions import unquote_keywords
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.trees import list_nodes

@@ -182,32 +182,37 @@ class TableDescription:
     ) -> writes.ForeignKey:
         """Describe a foreign key whose other table is the parent or the child."""
         own, other = (child, parent) if is_parent else (parent, child)
-        types = [[table.columns[at].type for at in _find_positions(table, names)] for table, names in (parent, child)]
-        # With foreign_key_checks off, DDL can leave a key whose columns don't match.
-        is_alike = all(one.collation == two.collation for one, two in zip(*types, strict=True))
-        is_alike = is_alike and not any(
-            has_old_keys(table) and one.collation for one in types[0] for table, _ in (parent, child)
-        )
-        is_batchable = all(
-            (one.collation, arrow_type(one)) == (two.collation, arrow_type(two)) and not (is_wide(one) or is_wide(two))
-            for one, two in zip(*types, strict=True)
-        )
+        positions = _find_positions(*own)
+        other_positions = _find_positions(*other)
+        is_alike = is_batchable = True
+        has_other_types = False
+        for own_at, other_at in zip(positions, other_positions, strict=True):
+            one = own[0].columns[own_at].type
+            two = other[0].columns[other_at].type
+            # With foreign_key_checks off, DDL can leave a key whose columns don't match.
+            if one.collation != two.collation:
+                is_alike = is_batchable = False
+            elif one.collation and (has_old_keys(own[0]) or has_old_keys(other[0])):
+                is_alike = False
+            if is_wide(one) or is_wide(two) or (one != two and arrow_type(one) != arrow_type(two)):
+                is_batchable = False
+            has_other_types |= one != two
         search = RowSearch.of_key(parent[0]) if is_primary else RowSearch.of_link(*other, *parent)
-        lookup = Lookup(search, _find_positions(*own), is_batchable, finds_children=not is_parent)
+        lookup = Lookup(search, positions, is_batchable, finds_children=not is_parent)
         after_deletion, after_update = [
             self._postpones and (is_parent or one == "NO ACTION") for one in (key.on_delete, key.on_update)
         ]
         return {
             "name": key.name,
             "other": self._describe_identity(other[0]),
-            "positions": _find_positions(*own),
-            "other_positions": _find_positions(*other),
+            "positions": positions,
+            "other_positions": other_positions,
             "referenced": self._describe_key(*parent),
             "is_primary": is_primary,
             "lookup": self._describe_lookup(lookup, is_native=is_alike),
             "on_delete": _ACTIONS.get(key.on_delete, "Restrict"),
             "on_update": _ACTIONS.get(key.on_update, "Restrict"),
-            "has_other_types": types[0] != types[1],
+            "has_other_types": has_other_types,
             "locks_only_key": self._postpones,
             "postpones": (after_deletion, after_update),
         }
@@ -222,14 +227,18 @@ def describe_table(writer: TableWriter, ctx: SessionContext) -> TableDescription
 
 
 def _find_positions(table: Table, names: Sequence[str]) -> tuple[int, ...]:
-    return tuple([table.position[name.lower()] for name in names])
+    return tuple(map(table.position.__getitem__, map(str.lower, names)))
 
 
 def _has_native_keys(table: Table, positions: Sequence[int]) -> bool:
     """Return whether the core can compute the equality keys of columns: not of wide decimals or of older releases."""
-    columns = [table.columns[at] for at in positions]
-    keyed = filter(needs_collation_key, columns)
-    return all(not is_wide(one.type) and key_collation(table, one) == one.type.collation for one in keyed)
+    for column in map(table.columns.__getitem__, positions):
+        collation = column.type.collation
+        if is_wide(column.type) or (
+            collation and key_collation(table, column) != collation and needs_collation_key(column)
+        ):
+            return False
+    return True
 
 
 async def find_by_element(tx: Transaction, table: Table, position: int, values: Row) -> Sequence[Row]:

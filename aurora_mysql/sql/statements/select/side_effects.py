@@ -12,7 +12,7 @@ from aurora_mysql.sql.bind.output import FILLED
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, STATEFUL_CALL, STATEFUL_READ
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
-from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.lookup import find_function
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.routines.usage import is_pure, user_variables_of

@@ -10,8 +10,9 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.functions.builtins import FUNCTIONS, find_function, is_builtin, printed_name
-from aurora_mysql.sql.functions.scalar.clock import READS_UTC
+from aurora_mysql.sql.builtins.scalar.clock import READS_UTC
+from aurora_mysql.sql.functions.lookup import find_function, is_builtin, printed_name
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import (
     parenthesize,

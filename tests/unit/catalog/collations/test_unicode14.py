@@ -15,7 +15,7 @@ from aurora_mysql.catalog.collations import folded_keys, unicode14
 from aurora_mysql.catalog.collations.keys import collation_key, to_version_2
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from tests.support.collation_digest import COLLATIONS, digest_keys
 from tests.support.schema_session import SchemaSession, with_session
 

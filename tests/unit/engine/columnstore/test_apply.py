@@ -21,7 +21,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange, diff_rows
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from tests.support.engine_world import ITEMS, OPTIONS, until
 
 PAIRS = Table(

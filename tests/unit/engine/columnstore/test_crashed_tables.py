@@ -16,7 +16,7 @@ from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.errors import ChunkUnavailableError, UnappliableError
 from aurora_mysql.redo.record import Commit, SchemaChange
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from tests.support.engine_world import ITEMS, refuse_rows_with
 from tests.unit.engine.columnstore.test_apply import PAIRS, close, create_commit, read_rows, upsert_commit

@@ -12,7 +12,7 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.redo.catalog_codec import encode_catalog
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from tests.support.engine_world import ITEMS
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.compiler.queries import compile_select
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.lower.duckdb import common_subexpressions, duckdb_forms, subqueries
 from tests.support.exhaustive import mark_seeds
 from tests.support.grown.kinds.nesting import filled, templates

@@ -14,7 +14,7 @@ import duckdb
 import pytest
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.sessions_script import Sessions, Step

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.functions.calls import IMPLICIT_SQL, lowers_call
+from aurora_mysql.sql.lower.duckdb.calls import IMPLICIT_SQL, lowers_call
 from aurora_mysql.sql.lower.rows import rules
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import with_session

@@ -10,7 +10,7 @@ STORED_NAMES = {"my_wide", "my_wide_text"}
 
 _LIST_FUNCTIONS = """
 import duckdb
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 connection = duckdb.connect()
 for install in bootstrap:
     install(connection)

@@ -11,9 +11,9 @@ import pytest
 from aurora_mysql.catalog.values.json_format import normalise_json
 from aurora_mysql.catalog.values.json_tags import JsonTag
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.functions.documents.json_schema import json_schema_valid
-from aurora_mysql.sql.functions.documents.xml import extractvalue
-from aurora_mysql.sql.functions.scalar.json import json_type
+from aurora_mysql.sql.builtins.documents.json_schema import json_schema_valid
+from aurora_mysql.sql.builtins.documents.xml import extractvalue
+from aurora_mysql.sql.builtins.scalar.json import json_type
 from tests.support.local_server import LocalServer, query, run_local_server
 
 DOUBLING = {f"d{n}": {"allOf": [{"$ref": f"#/d{n + 1}"}] * 2} for n in range(40)}

@@ -17,9 +17,8 @@ import pytest
 
 from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.registry import Function, Volatility
-from aurora_mysql.sql.lower.duckdb.functions.calls import lowers_call
+from aurora_mysql.sql.functions.registry import FUNCTIONS, Function, Volatility
+from aurora_mysql.sql.lower.duckdb.calls import lowers_call
 from aurora_mysql.sql.run.row_query import through_duckdb
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.select.planner import plan_select

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.functions.builtins import FOLDABLE_NAMES, FUNCTIONS
+from aurora_mysql.sql.builtins import select_names
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.parse.rewrites import list_rewrite, nested_calls
 from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.exhaustive import mark_seeds, mark_variants
@@ -24,6 +25,9 @@ _STRING_ARGS = (
 )
 _JSON_ARGS = (", '$.k{0}'", ", '$.k{0}', {0}", ", '$', 'v{0}'", ", '{{\"k\": {0}}}'"), ("j", "s")
 _TEMPORAL_ARGS = ("", ", '{0}:00:00'", ", '+00:00', '+0{0}:00'"), ("d", "s")
+
+
+FOLDABLE_NAMES = select_names(lambda function: function.folds)
 
 
 def nest(name: str, innermost: str, further: str, levels: int) -> str:

@@ -54,11 +54,13 @@ def lower_set_operation(lowering: Lowering, operation: SetOperation) -> QuerySql
     spine, builder = [operation], lowering.builder
     while type(first := get_unconverted(spine[-1].branches[0])) is SetOperation and _is_pair(first):
         spine.append(first)
+    first = spine[-1].branches[0]
     query = lowering.lower_query(first)
     for level in reversed(spine):
-        left = cast_columns(query, get_unconverted(level.branches[0]).columns, level.columns, builder.alias("u"))
+        left = cast_columns(query, first.columns, level.columns, builder.alias("u"))
         right = lower_branch(lowering, level.branches[1], level.columns)
         query = QuerySql(_combine(builder, level, left, right), left.columns)
+        first = level
     return query
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import partial
-from typing import Any, Protocol, get_args
+from typing import Any, get_args
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.operands import AggregateFunction, Ranking
@@ -15,7 +15,6 @@ from aurora_mysql.sql.bound_tree.conversions import make_sort_key
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, make_constant
 from aurora_mysql.sql.bound_tree.groups import (
     MAX_FRAME_ROWS,
-    Block,
     BoundAggregate,
     BoundWindow,
     Frame,
@@ -65,21 +64,16 @@ _VARIANCES: dict[str, AggregateFunction] = {
 _VARIANCES |= {"var_pop": "var_pop", "stddev_samp": "var_samp", "var_samp": "var_samp"}
 
 
-class Maker(Protocol):
-    """Returns the result of accumulating `value` over a group or a frame."""
-
-    def __call__(
-        self,
-        t: SqlType,
-        value: Expr,
-        function: AggregateFunction,
-        distinct: Sequence[Expr] = (),
-        order: Sequence[OrderTerm] = (),
-    ) -> Expr: ...
+#: Returns the result of an accumulator over a group or a frame.
+_Reader = Callable[[Accumulator], Expr]
 
 
-def _compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], make: Maker) -> Expr:
+def _compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], read: _Reader) -> Expr:
     """Return the value of an aggregate of `values`."""
+
+    def make(t: SqlType, value: Expr, function: AggregateFunction, **fields: Any) -> Expr:
+        return read(Accumulator(t, (value,), block=e.block, function=function, **fields))
+
     if isinstance(e, GroupConcat):
         return _compute_group_concat(e, values[: e.width], make)
     name = e.operation
@@ -106,7 +100,7 @@ def _compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], 
     return _compute_json_aggregate(values, make)
 
 
-def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
+def _compute_json_aggregate(values: Sequence[Expr], make: Callable[..., Expr]) -> Expr:
     concat = partial(call, types.JSON, opcodes.String.CONCAT)
     element = Coalesce(types.JSON, (conversions.to_json(values[-1]), make_constant("null")))
     if len(values) == 1:
@@ -119,7 +113,7 @@ def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
     return PythonCall(types.JSON, (document,), function=udf("my_json_normal"))
 
 
-def _compute_group_concat(e: GroupConcat, values: Sequence[Expr], make: Maker) -> Expr:
+def _compute_group_concat(e: GroupConcat, values: Sequence[Expr], make: Callable[..., Expr]) -> Expr:
     if not isinstance(e.separator, str):
         raise NoOperationError
     texts = [to_text(drop_branch_text(value)) for value in values]
@@ -154,20 +148,9 @@ def _compute_bound(frame: Frame, edge: FrameEdge, order: Sequence[OrderTerm]) ->
     return call(key.type, opcodes.Arithmetic.add("signed"), *operands)
 
 
-def _make_accumulator(
-    block: Block,
-    t: SqlType,
-    value: Expr,
-    function: AggregateFunction,
-    distinct: Sequence[Expr] = (),
-    order: Sequence[OrderTerm] = (),
-) -> Accumulator:
-    return Accumulator(t, (value,), block=block, function=function, distinct=distinct, order=order)
-
-
 @expands(BoundAggregate, GroupConcat)
 def _expand_aggregate(_: RowContext, e: BoundAggregate) -> Expr:
-    return _compute_aggregate(e, e.args, partial(_make_accumulator, e.block))
+    return _compute_aggregate(e, e.args, lambda accumulator: accumulator)
 
 
 @expands(BoundWindow)
@@ -184,10 +167,6 @@ def _expand_window(_: RowContext, e: BoundWindow) -> Expr:
     def add(t: SqlType, function: WindowName, *args: Expr, aggregate: Accumulator | None = None) -> Expr:
         return make_call(t, args, function=function, aggregate=aggregate)
 
-    def accumulate(*fields: Any, **named: Any) -> Expr:
-        aggregate = _make_accumulator(e.block, *fields, **named)
-        return add(aggregate.type, "aggregate", aggregate=aggregate)
-
     if name in ("lag", "lead"):
         value, distance, default = [*values, *(make_constant(1), make_constant(None))[len(values) - 1 :]]
         return add(t, "lag" if name == "lag" else "lead", convert(value, t), to_int(distance), convert(default, t))
@@ -197,4 +176,4 @@ def _expand_window(_: RowContext, e: BoundWindow) -> Expr:
         return add(t, "ntile", *map(to_int, values))
     if name == "last_value" or name in _RANKINGS:
         return add(t, _RANKINGS.get(name, "last_value"), *values)
-    return _compute_aggregate(e, values, accumulate)
+    return _compute_aggregate(e, values, lambda accumulator: add(accumulator.type, "aggregate", aggregate=accumulator))

@@ -23,11 +23,11 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.bound_tree.queries import LengthCheck
 from aurora_mysql.sql.context.statement_values import warn_conversion, warning_token
+from aurora_mysql.sql.functions.definitions import call_udf
 from aurora_mysql.sql.lower.rows.expansion import RowContext, expands
 from aurora_mysql.sql.lower.rows.nodes import call, failure, python, require
-from aurora_mysql.sql.lower.rows.operations import conversions, dates, zero_dates
+from aurora_mysql.sql.lower.rows.operations import conversions, dates, zero_fallbacks
 from aurora_mysql.sql.lower.rows.operations.conversions import (
-    call_udf,
     cast,
     compute,
     convert,
@@ -109,7 +109,7 @@ def _cast_to_integer(e: BoundCast, value: Expr) -> Expr:
         if is_text:
             return call_udf(t, "my_text_year", to_text(value), warns=True)
         if value.type.temporal:
-            value = call(types.INT, opcodes.Date.YEAR, dates.check_date(value), fallback=zero_dates.FIELDS["year"])
+            value = call(types.INT, opcodes.Date.YEAR, dates.check_date(value), fallback=zero_fallbacks.FIELDS["year"])
         return call_udf(t, "my_year", to_int(value), warns=True)
     if is_text:  # CAST warns about a TEXT value too
         opcode = opcodes.Convert.INT if t.kind == "int" else opcodes.Convert.UNSIGNED
@@ -180,7 +180,9 @@ def _make_implicit_cast(_: RowContext, e: Expr) -> Expr:
         return conversions.to_double(value) if t.kind == "double" else conversions.to_number(value)
     moment = conversions.to_datetime(value)
     return (
-        conversions.cast(t, moment, opcodes.Convert.DATE, fallback=zero_dates.TO_DATE) if t.kind == "date" else moment
+        conversions.cast(t, moment, opcodes.Convert.DATE, fallback=zero_fallbacks.TO_DATE)
+        if t.kind == "date"
+        else moment
     )
 
 
@@ -236,7 +238,11 @@ _CONVERSIONS: dict[Target, Callable[[Expr], Expr]] = {
     "number": to_number,
     "double": to_double,
     "double_literal": to_number,
+    "integer": to_int,
+    "bits": to_bits,
+    "count": lambda value: compute(types.INT, max, to_int(value), make_constant(0)),
     "text": to_text,
+    "stored_text": to_stored_text,
     "bytes": to_bytes,
     "json": to_json,
     "datetime": to_datetime,

@@ -22,8 +22,10 @@ from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import statement_time
+from aurora_mysql.sql.functions.definitions import UdfCall, call_udf
+from aurora_mysql.sql.lower.rows.expansion import expands
 from aurora_mysql.sql.lower.rows.nodes import BranchText, CurrentTime, NoOperationError, call, python, require
-from aurora_mysql.sql.lower.rows.operations import wide_decimals, zero_dates
+from aurora_mysql.sql.lower.rows.operations import wide_decimals, zero_fallbacks
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
@@ -47,10 +49,7 @@ def udf(name: str, *more: object, warns: bool = False) -> PythonFunction:
     return python(find_udf(name), *more, warns=warns)
 
 
-def call_udf(t: SqlType, name: str, *operands: Expr | int | str, warns: bool = False) -> Expr:
-    """Return the call of the Python function that DuckDB's form of the same operation calls."""
-    values = tuple(one if isinstance(one, Expr) else make_constant(one) for one in operands)
-    return PythonCall(t, values, function=udf(name, warns=warns))
+expands(UdfCall)(lambda _, e: PythonCall(e.type, e.args, function=udf(e.udf, warns=e.warns)))
 
 
 def compute(t: SqlType, function: Callable[..., Value], *operands: Expr) -> Expr:
@@ -96,7 +95,7 @@ def to_number(value: Expr) -> Expr:
             types.decimal(20, t.scale) if t.scale else types.INT,
             value,
             opcodes.Convert.digits(t.scale),
-            fallback=zero_dates.make_number_fallback(t.scale),
+            fallback=zero_fallbacks.make_number_fallback(t.scale),
         )
     if value.is_hex_number:
         return Constant(types.UINT, value=int.from_bytes(value.value))
@@ -132,7 +131,7 @@ def to_digits(value: Expr) -> Expr:
 def round_seconds(t: SqlType, value: Expr, rounding: Rounding) -> Expr:
     """Give a time or a datetime the fractional digits of `t`. `rounding` is "nearest" or "truncate"."""
     body = udf(f"my_{'round' if rounding == 'nearest' else 'truncate'}_{t.kind}", t.scale)
-    fallback = zero_dates.decode_result(zero_dates.encode_argument(body))
+    fallback = zero_fallbacks.decode_result(zero_fallbacks.encode_argument(body))
     return cast(t, value, opcodes.Convert.fraction(t.scale, rounding), fallback=fallback)
 
 
@@ -179,7 +178,7 @@ def to_condition(value: Expr) -> Expr:
     if t.kind == "json":
         return compute(types.BOOL, lambda document: int(not _JSON_ZERO.fullmatch(document)), value)
     if t.temporal:
-        return cast(types.BOOL, value, opcodes.Convert.BOOL, fallback=zero_dates.TO_BOOL)
+        return cast(types.BOOL, value, opcodes.Convert.BOOL, fallback=zero_fallbacks.TO_BOOL)
     return cast(types.BOOL, value if t.kind == "wide" else to_number(value), opcodes.Convert.BOOL)
 
 
@@ -205,7 +204,9 @@ def to_text(value: Expr) -> Expr:
     if t.kind == "float":
         return cast(types.STRING, value, opcodes.Convert.FLOAT_TEXT)
     if t.temporal:
-        return cast(types.STRING, value, opcodes.Convert.text(t.scale), fallback=zero_dates.make_text_fallback(t.scale))
+        return cast(
+            types.STRING, value, opcodes.Convert.text(t.scale), fallback=zero_fallbacks.make_text_fallback(t.scale)
+        )
     return cast(types.STRING, to_displayed(value), opcodes.Convert.text(0))
 
 
@@ -241,24 +242,24 @@ def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
     if value.type.kind == "time":
         return PythonCall(t, (CurrentTime(types.datetime()), value), function=PythonFunction(_add_to_today))
     if value.type.temporal:
-        return cast(t, value, opcodes.Convert.DATETIME, fallback=zero_dates.TO_DATETIME)
+        return cast(t, value, opcodes.Convert.DATETIME, fallback=zero_fallbacks.TO_DATETIME)
     if value.is_date_string:
         return call(
             t,
             opcodes.Convert.DATETIME,
             value,
-            fallback=zero_dates.decode_result(PythonFunction(partial(_read_date_string, rules))),
+            fallback=zero_fallbacks.decode_result(PythonFunction(partial(_read_date_string, rules))),
         )
     parse = udf("my_number_moment" if value.type.numeric else "my_moment", rules.bits, warns=True)
     if value.type.numeric:
-        return PythonCall(t, (to_digits(value),), function=zero_dates.decode_result(parse))
-    return call(t, opcodes.Convert.DATETIME, to_text(unwrap_json(value)), fallback=zero_dates.decode_result(parse))
+        return PythonCall(t, (to_digits(value),), function=zero_fallbacks.decode_result(parse))
+    return call(t, opcodes.Convert.DATETIME, to_text(unwrap_json(value)), fallback=zero_fallbacks.decode_result(parse))
 
 
 def to_calendar_datetime(value: Expr, *, warns: bool = False) -> Expr:
     """Convert to a datetime of the calendar, or else to NULL. A stored zero date gives a warning only if `warns`."""
     if value.type.kind in ("date", "datetime"):
-        fallback = zero_dates.TO_NULL_WITH_WARNING if warns else zero_dates.TO_NULL
+        fallback = zero_fallbacks.TO_NULL_WITH_WARNING if warns else zero_fallbacks.TO_NULL
         return cast(types.datetime(value.type.scale), value, opcodes.Convert.DATETIME, fallback=fallback)
     if value.type.kind == "time" or value.is_date_string:
         return to_calendar_datetime(to_datetime(value))
@@ -273,7 +274,11 @@ def to_time(value: Expr) -> Expr:
     if value.type.numeric:
         return call_udf(t, "my_int_time", to_digits(value), warns=True)
     if value.type.temporal:
-        return value if value.type.kind == "time" else cast(t, value, opcodes.Convert.TIME, fallback=zero_dates.TO_TIME)
+        return (
+            value
+            if value.type.kind == "time"
+            else cast(t, value, opcodes.Convert.TIME, fallback=zero_fallbacks.TO_TIME)
+        )
     parse = udf("my_made_time" if value.is_date_string else "my_time", warns=True)
     return call(t, opcodes.Convert.TIME, to_text(unwrap_json(value)), fallback=parse)
 
@@ -307,7 +312,7 @@ def to_json(value: Expr) -> Expr:
     if t.temporal:
         return _add_tag(
             JsonTag[t.kind.upper()],
-            cast(types.STRING, value, opcodes.Convert.text(6), fallback=zero_dates.make_text_fallback(6)),
+            cast(types.STRING, value, opcodes.Convert.text(6), fallback=zero_fallbacks.make_text_fallback(6)),
         )
     if t.numeric:
         return call(types.JSON, opcodes.Json.NORMALIZE, to_double(value))

@@ -9,7 +9,7 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.nodes import call, require
-from aurora_mysql.sql.lower.rows.operations import zero_dates
+from aurora_mysql.sql.lower.rows.operations import zero_fallbacks
 from aurora_mysql.sql.lower.rows.operations.conversions import (
     cast,
     round_seconds,
@@ -56,7 +56,7 @@ def convert_temporal(context: RowContext, t: SqlType, value: Expr) -> Expr:
     """Spell CAST to a date or a time, or a function that does the same."""
     rules = context.settings.date_rules
     if t.kind == "date":
-        return cast(t, check_date(value, rules), opcodes.Convert.DATE, fallback=zero_dates.TO_DATE)
+        return cast(t, check_date(value, rules), opcodes.Convert.DATE, fallback=zero_fallbacks.TO_DATE)
     rounding: Rounding = "truncate" if rules.truncates_fractions else "nearest"
     return round_seconds(t, to_datetime(value, rules) if t.kind == "datetime" else to_time(value), rounding)
 

@@ -14,11 +14,11 @@ from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, Case
 from aurora_mysql.sql.bound_tree.predicates import And, Comparison
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.statement_values import warning_token
+from aurora_mysql.sql.functions.definitions import call_udf
 from aurora_mysql.sql.lower.rows.expansion import RowContext, expands
 from aurora_mysql.sql.lower.rows.nodes import call, failure, require
 from aurora_mysql.sql.lower.rows.operations import wide_decimals
 from aurora_mysql.sql.lower.rows.operations.conversions import (
-    call_udf,
     conform,
     to_any_number,
     to_bits,

@@ -20,6 +20,7 @@ from aurora_mysql.sql.bound_tree.expressions import (
 )
 from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, PythonFunction, Run
+from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.lower.rows.expansion import RowContext, expands
 from aurora_mysql.sql.lower.rows.nodes import call, require
 from aurora_mysql.sql.lower.rows.operations import conversions, dates
@@ -58,18 +59,6 @@ async def _call(site: FunctionSite, text: str, kind: str, run: Run, *arguments: 
     return decode_zero_date(value) if isinstance(value, str) and kind in ("date", "datetime") else value
 
 
-_OPCODES = {
-    "found_rows": opcodes.Session.FOUND_ROWS,
-    "last_insert_id": opcodes.Session.LAST_INSERT_ID,
-    "row_count": opcodes.Session.ROW_COUNT,
-    "connection_id": opcodes.Session.CONNECTION_ID,
-    "current_user": opcodes.Session.CURRENT_USER,
-    "database": opcodes.Session.DATABASE,
-    "user": opcodes.Session.USER,
-    "ps_current_thread_id": opcodes.Session.CONNECTION_ID,
-}
-
-
 expands(LocalTime)(lambda context, e: to_local(e.args[0], context.settings))
 
 
@@ -99,8 +88,8 @@ def _read_session_value(_: RowContext, e: SessionValue) -> Expr:
     function = PythonFunction(lambda run, *_: read(run.ctx, run.tx))
     if e.typed_variable is not None:
         return call(e.type, opcodes.Session.USER_VARIABLE, make_constant(e.typed_variable), fallback=function)
-    if e.operation in _OPCODES and not e.is_stateful:
-        return call(e.type, _OPCODES[e.operation], fallback=function)
+    if (opcode := get_properties(e.operation).opcode) is not None and not e.is_stateful:
+        return call(e.type, opcode, fallback=function)
     return PythonCall(e.type, function=function, is_stateful=e.is_stateful)
 
 

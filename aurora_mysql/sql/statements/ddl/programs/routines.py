@@ -13,7 +13,7 @@ from aurora_mysql.sql.access.grant_rules import PrivilegeList, check_system_defi
 from aurora_mysql.sql.access.privileges import ROUTINE_PRIVILEGES, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.statement_values import statement_time
-from aurora_mysql.sql.functions.builtins import is_builtin
+from aurora_mysql.sql.functions.lookup import is_builtin
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.ddl.printer import type_text
 from aurora_mysql.sql.parse.portability.extensions import extension

@@ -16,10 +16,10 @@ from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.builtins.scalar.regexps import allow_old_syntax
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import unquote_keywords

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.functions.builtins import FUNCTIONS, volatility_of
-from aurora_mysql.sql.functions.registry import Volatility
+from aurora_mysql.sql.functions.lookup import volatility_of
+from aurora_mysql.sql.functions.registry import FUNCTIONS, Volatility
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun

@@ -81,10 +81,8 @@ class ExpressionWriter:
                 return f"({self._format(subject)} in ({self._join(items) or '...'}))"
             case Subquery():
                 return "exists(subquery)" if isinstance(expr, Exists) else "(subquery)"
-            case GroupKey():
+            case GroupKey() | RollupFlags():
                 return "rollup()"
-            case RollupFlags(operation="grouping", numbers=numbers):
-                return "bit_or(shift_left(" * len(numbers) + "0" + ", 1), rollup())" * len(numbers)
             case WindowCall(aggregate=Accumulator() as aggregate):
                 return self._format(aggregate)
         name = _name_operation(expr)
@@ -104,7 +102,6 @@ def _name_operation(expr: Expr) -> str:
         PythonCall: "function",
         CurrentTime: "now",
         Random: "rand",
-        RollupFlags: "rollup",
         Relevance: "match",
         TextSearch: "against",
     }

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import duckdb
 from sqlglot import exp
 
+from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.transaction.queries import run_query
@@ -172,7 +173,7 @@ class ExplainPlan:
             return rows
         if step.access != "ref":
             return max(1, rows // 3)  # the customary selectivity estimate for a range
-        column = '"' + table.columns[step.first_position].name.replace('"', '""') + '"'
+        column = quote(table.columns[step.first_position].name)
         result = await run_query(tx, f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table], latest=True)
         distinct_count = dict(result.rows[0][0] or {}).get("approx_unique") if result.rows else None
         return max(1, rows // int(distinct_count)) if distinct_count else rows

@@ -94,7 +94,8 @@ def list_subqueries(context: RowContext, plan: BlockPlan, select: Select) -> lis
             found[node] = None
         else:
             e = simplify(context, node, {})
-            pending += [e.query] if isinstance(e, Subquery) else reversed(e.args)
+            pending += [e.query] if isinstance(e, Subquery) else []
+            pending += reversed(e.args)
     return list(found)
 
 

@@ -15,10 +15,10 @@ from typing import NamedTuple, TypeVar
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.builtins.scalar.formatting import format_duration_ps
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.digest_summary import DigestStatistics
-from aurora_mysql.sql.functions.scalar.formatting import format_duration_ps
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, longtext, text
 

@@ -10,8 +10,7 @@ from aurora_mysql.engine.inverted_indexes import STOP_WORDS
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.context.variables.variable_definitions import Effect, Variable, list_variables
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.registry import UNLIMITED, Function
+from aurora_mysql.sql.functions.registry import FUNCTIONS, UNLIMITED, Function
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.parse.tokens.keywords import KEYWORDS_ADDED_IN_84, RESERVED, RESERVED_BY_84, RESERVED_BY_MYSQL
 from aurora_mysql.sql.statements.show.system_table_builders import columns_of, integer, longtext, text

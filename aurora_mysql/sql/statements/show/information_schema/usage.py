@@ -11,7 +11,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.builtins import is_builtin
+from aurora_mysql.sql.functions.lookup import is_builtin
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.statements.show.information_schema.objects import database_names, visible_tables
 

@@ -8,9 +8,16 @@ from typing import Any
 import duckdb
 import pytest
 
-from aurora_mysql.sql.functions.bootstrap import install
-from aurora_mysql.sql.functions.scalar.regexps import try_native_regex
+from aurora_mysql.sql.builtins.scalar.intervals import write_timestampdiff
+from aurora_mysql.sql.builtins.scalar.json import write_json_length, write_json_member
+from aurora_mysql.sql.builtins.scalar.regexps import try_native_regex
+from aurora_mysql.sql.builtins.scalar.rounding import write_round_double
+from aurora_mysql.sql.builtins.scalar.string_search import write_locate
+from aurora_mysql.sql.builtins.scalar.substrings import write_substring_index
+from aurora_mysql.sql.builtins.scalar.temporal import write_week, write_yearweek
+from aurora_mysql.sql.builtins.scalar.temporal_formats import write_str_to_date
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.udf.registry import install
 
 STRINGS = [
     "0", "1", "-1", "007", "+5", "-0", "12.50", "12.", ".5", "1e3", "1_000", "0x10", " 7", "7 ", "7x", "x", "",
@@ -90,7 +97,7 @@ def test_string_to_datetime_matches_udf(duck: duckdb.DuckDBPyConnection) -> None
 @pytest.mark.parametrize("pattern", ["%Y-%m-%d", "%d.%m.%Y", "%m/%d/%Y", "%Y%m%d", "%Y-%m-%d %H:%i:%s"])
 def test_str_to_date_matches_udf(duck: duckdb.DuckDBPyConnection, pattern: str) -> None:
     slow = f"my_str_to_date(v, '{pattern}', 7, {NO_WARNING})"
-    assert_equivalent(duck, "texts", duckdb_forms.str_to_date("v", pattern, slow), slow)
+    assert_equivalent(duck, "texts", write_str_to_date("v", pattern, slow), slow)
 
 
 def test_value_to_string_matches_udf(duck: duckdb.DuckDBPyConnection) -> None:
@@ -105,7 +112,7 @@ def test_locate_matches_udf(duck: duckdb.DuckDBPyConnection) -> None:
     for exact in (False, True):
         for needle in ("'b'", "'@'", "''", "'É'", "'ss'", "w"):
             slow = f"my_locate({needle}, v, 0, {exact})"
-            assert_equivalent(duck, "texts", duckdb_forms.locate(needle, "v", exact=exact, slow=slow), slow)
+            assert_equivalent(duck, "texts", write_locate(needle, "v", exact=exact, slow=slow), slow)
 
 
 @pytest.mark.parametrize("count", [1, 2, 5, -1, -2, -5])
@@ -114,7 +121,7 @@ def test_substring_index_matches_udf(duck: duckdb.DuckDBPyConnection, count: int
         assert_equivalent(
             duck,
             "texts",
-            duckdb_forms.substring_index("v", divider, count),
+            write_substring_index("v", divider, count),
             f"my_substring_index(v, {divider}, {count})",
         )
 
@@ -156,36 +163,34 @@ def test_complex_regexp_is_left_to_python(pattern: str) -> None:
 def test_week_matches_udf(duck: duckdb.DuckDBPyConnection) -> None:
     for mode in range(8):
         slow = f"my_week(v, {mode})"
-        form = duckdb_forms.week("v", mode, slow)
+        form = write_week("v", mode, slow)
         assert (form == slow) == (mode in (2, 6, 7))
         if form != slow:
             assert_equivalent(duck, "moments", form, slow)
     for mode in range(4):
         slow = f"my_yearweek(v, {mode})"
-        assert_equivalent(duck, "moments", duckdb_forms.yearweek("v", mode, slow), slow)
+        assert_equivalent(duck, "moments", write_yearweek("v", mode, slow), slow)
 
 
 @pytest.mark.parametrize("unit", ["MICROSECOND", "SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "QUARTER", "YEAR"])
 def test_timestampdiff_matches_udf(duck: duckdb.DuckDBPyConnection, unit: str) -> None:
     slow = f"my_timestampdiff('{unit}', a.v, b.v)"
-    assert_equivalent(duck, "moments a, moments b", duckdb_forms.timestampdiff(unit, "a.v", "b.v", slow), slow)
+    assert_equivalent(duck, "moments a, moments b", write_timestampdiff(unit, "a.v", "b.v", slow), slow)
 
 
 @pytest.mark.parametrize("places", [0, 1, 2, 5, 22])
 def test_rounding_matches_udf(duck: duckdb.DuckDBPyConnection, places: int) -> None:
     for half in (True, False):
         slow = f"my_round_double(v, {places}, {half})"
-        assert_equivalent(duck, "doubles", duckdb_forms.round_double("v", places, half=half, slow=slow), slow)
+        assert_equivalent(duck, "doubles", write_round_double("v", places, half=half, slow=slow), slow)
 
 
 def test_json_functions_match_udf(duck: duckdb.DuckDBPyConnection) -> None:
     for path in ("$.a", "$.a.b"):
         slow = f"my_json_extract(v, '{path}')"
-        assert_equivalent(duck, "documents", duckdb_forms.json_member("v", path, slow), slow)
+        assert_equivalent(duck, "documents", write_json_member("v", path, slow), slow)
         assert_equivalent(duck, "documents", duckdb_forms.json_unquote(slow), f"my_json_unquote({slow})")
-    assert_equivalent(
-        duck, "documents", duckdb_forms.json_length("v", "my_json_length(v, '$')"), "my_json_length(v, '$')"
-    )
+    assert_equivalent(duck, "documents", write_json_length("v", "my_json_length(v, '$')"), "my_json_length(v, '$')")
     quoted, broken = "'\"' || v || '\"'", ("'q\"'", "'line\\'")
     for value in ("v", "'\"' || v"):
         assert_equivalent(duck, "(SELECT v FROM texts)", duckdb_forms.json_unquote(value), f"my_json_unquote({value})")
@@ -199,4 +204,4 @@ def test_json_functions_match_udf(duck: duckdb.DuckDBPyConnection) -> None:
 def test_long_arguments_are_not_repeated() -> None:
     long = "upper(" * 50 + "v" + ")" * 50 + " || " + "v" * 200
     assert duckdb_forms.string_to_double(long, "slow") == "slow"
-    assert duckdb_forms.locate("w", long, exact=False, slow="slow") == "slow"
+    assert write_locate("w", long, exact=False, slow="slow") == "slow"

@@ -12,10 +12,10 @@ import pytest
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
+from aurora_mysql.sql.builtins.scalar.information import with_defaults
 from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.functions.scalar.information import with_defaults
 from aurora_mysql.sql.lower.rows import single_node
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression

@@ -15,7 +15,7 @@ from aurora_mysql.catalog.duckdb_schema import has_old_keys
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.transaction.locking import lock_table
-from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.builtins.bootstrap import bootstrap
 from aurora_mysql.sql.statements.ddl import create
 from tests.support.local_server import query, run_local_server
 from tests.support.query_session import QuerySession

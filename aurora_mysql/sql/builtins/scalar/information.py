@@ -1,0 +1,399 @@
+"""Functions that report or change the state of the session and the instance. Values are bound at each execution."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Unpack
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.timestamp_default import local_default
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.sql.access.privileges import accounts_of
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax
+from aurora_mysql.sql.bind.operations.variables import bind_session_value
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree.calls import FunctionCall, PythonCall, SessionValue
+from aurora_mysql.sql.bound_tree.conversions import make_double
+from aurora_mysql.sql.bound_tree.effects import SessionCall, SessionFunction
+from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Relabel, Unsupported, make_constant
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
+from aurora_mysql.sql.context import named_locks
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.parameters import ANY
+from aurora_mysql.sql.functions.registry import (
+    FIRST,
+    UNLIMITED,
+    CommonProperties,
+    Volatility,
+    builtin,
+    declare,
+    special,
+)
+from aurora_mysql.sql.functions.row_calls import SessionRowCall, sleep
+from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_integer, as_unsigned
+from aurora_mysql.sql.lower.duckdb.row_calls import write_row_call
+from aurora_mysql.sql.lower.rows.calls import row_rule
+from aurora_mysql.sql.lower.rows.expansion import RowContext
+from aurora_mysql.sql.lower.rows.operations.conversions import to_int
+from aurora_mysql.sql.parse.ddl.printer import quote_account
+from aurora_mysql.sql.parse.dialect import DEFAULT_OF
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
+from aurora_mysql.sql.type_rules.literals import string_double
+from aurora_mysql.sql.type_rules.types import SqlType
+
+#: Given the plan's context, returns the function that reads a value from a session.
+_Reader = Callable[[PlanContext], Callable[[SessionContext], Value]]
+
+
+def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> SessionValue:
+    return bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
+
+
+def _bind_value(reader: _Reader, is_system_constant: bool, binder: Binder, e: FunctionCall) -> Expr:
+    plan_ctx = binder.context.plan_ctx
+    if e.operation == "current_user" and (definer := plan_ctx.needs.security_ctx.account) is not None:
+        result: Expr = Relabel(e.type, (make_constant("@".join(definer)),), operation=e.operation, has_literals=True)
+    else:
+        result = _bind_read(e, reader(plan_ctx))
+    result.is_system_constant = is_system_constant
+    return result
+
+
+def _session_value(
+    *names: str,
+    t: SqlType,
+    reader: _Reader,
+    volatility: Volatility = Volatility.STABLE,
+    system: bool = False,
+    **properties: Unpack[CommonProperties],
+) -> None:
+    """Register a function without arguments. `system`: its string has the coercibility of a system constant."""
+    declare(*names, arity=0, returns=t, volatility=volatility, **properties)
+    binds_call(names[0])(partial(_bind_value, reader, system))
+
+
+def _session(read: Callable[[SessionContext], Value]) -> _Reader:
+    return lambda plan_ctx: read
+
+
+def _variable(name: str) -> _Reader:
+    return lambda plan_ctx: partial(plan_ctx.services.variables.get, name)
+
+
+def _current_role(plan_ctx: PlanContext) -> Callable[[SessionContext], Value]:
+    engine = plan_ctx.engine
+
+    def read(ctx: SessionContext) -> str:
+        accounts = accounts_of(engine.catalog, ctx)
+        return ",".join(quote_account(*role) for role in ctx.roles if role in accounts) or "NONE"
+
+    return read
+
+
+_system_string = partial(_session_value, t=types.STRING, system=True)
+_system_string(
+    "database",
+    "schema",
+    reader=_session(lambda ctx: ctx.database or None),
+    max_length=34,
+    opcode=opcodes.Session.DATABASE,
+    is_replication_safe=True,
+    is_keyword=True,
+)
+
+_account = partial(_system_string, max_length=288, charset=ResultCharset.SYSTEM, allowed_in_default=False)
+_account(
+    "user",
+    "session_user",
+    "system_user",
+    reader=_session(lambda ctx: ctx.session_user),
+    is_keyword=("user",),
+    opcode=opcodes.Session.USER,
+)
+_account(
+    "current_user", reader=_session(lambda ctx: ctx.current_user), opcode=opcodes.Session.CURRENT_USER, is_keyword=True
+)
+_system_string("version", reader=_variable("version"), nullable=Nullable.NEVER, allowed_in_default=False)
+_session_value("aurora_version", t=types.STRING, reader=_variable("aurora_version"))
+_session_value("current_role", t=types.STRING, reader=_current_role)
+_session_value(
+    "connection_id",
+    t=types.INT,
+    reader=_session(lambda ctx: ctx.connection_id),
+    opcode=opcodes.Session.CONNECTION_ID,
+    nullable=Nullable.NEVER,
+)
+_session_value(
+    "ps_current_thread_id",
+    t=types.UINT,
+    reader=_session(lambda ctx: ctx.connection_id),
+    opcode=opcodes.Session.CONNECTION_ID,
+    generated_column_exception=True,
+)
+
+_previous_count = partial(
+    _session_value, t=types.INT, volatility=Volatility.SESSION_STATE, nullable=Nullable.NEVER, allowed_in_default=False
+)
+
+_previous_count(
+    "row_count", reader=_session(lambda ctx: ctx.row_count), opcode=opcodes.Session.ROW_COUNT, is_keyword=True
+)
+_previous_count("found_rows", reader=_session(lambda ctx: ctx.found_rows), opcode=opcodes.Session.FOUND_ROWS)
+
+
+@builtin(
+    "uuid_short",
+    returns=types.UINT,
+    volatility=Volatility.VOLATILE,
+    is_random=True,
+    needs_writer=True,
+    sql="(hash(uuid()) >> 1)",
+    nullable=Nullable.NEVER,
+)
+def uuid_short() -> int:
+    return int.from_bytes(os.urandom(8), "big") >> 1
+
+
+declare("roles_graphml", arity=0, volatility=Volatility.STABLE)
+
+
+@binds_call("roles_graphml")
+def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
+    raise unsupported("ROLES_GRAPHML")
+
+
+declare("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True, allowed_in_default=False)
+
+
+@binds_call("values")
+def _bind_values(binder: Binder, e: FunctionCall) -> Expr:
+    """VALUES() is NULL outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
+    if len(e.args) != 1 or e.args[0].is_literal:
+        raise mysql_error(ER.PARSE_ERROR, "", 1)
+    return binder.bind(exp.Null(), Scope())
+
+
+def _add_row_call(context: BindContext, e: FunctionCall, run: SessionFunction) -> None:
+    """Let `run` compute the call for each row. The keyword is its number among the statement's row calls."""
+    e.keywords = (len(context.stored_calls),)
+    context.stored_calls.append(SessionRowCall(run))
+
+
+def _call_from_row_program(e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Value]]) -> Expr:
+    function = PythonFunction(lambda run, *values: call(None, run.ctx, list(values)), may_wait=True)
+    return PythonCall(e.type, operands, operation=e.operation, function=function, is_stateful=True)
+
+
+def _call_for_row(call: SqlCall, *args: TypedSql) -> str:
+    (number,) = call.node.keywords
+    return write_row_call("my_call_int", call.lowering, number, args)
+
+
+declare(
+    "last_insert_id",
+    arity=(0, 1),
+    returns=types.UINT,
+    opcode=opcodes.Session.LAST_INSERT_ID,
+    pins=FIRST,
+    volatility=lambda count: Volatility.VOLATILE if count else Volatility.SESSION_STATE,
+    nullable=Nullable.IF_ANY,
+    allowed_in_default=False,
+)
+
+
+def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
+    """Apply ``LAST_INSERT_ID(value)``, and return its result."""
+    ctx.last_insert_id = ctx.statement.id_from_function = (value or 0) % 2**64
+    return None if value is None else ctx.last_insert_id
+
+
+async def _store_for_row(_: Engine | None, ctx: SessionContext, values: list[int | None]) -> int | None:
+    store_insert_id(ctx, values[0])
+    return values[0]
+
+
+@binds_call("last_insert_id")
+def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> Expr | None:
+    """With an argument, the function returns it and stores it as if it had been generated."""
+    if not e.args:
+        result = _bind_read(e, lambda ctx: ctx.last_insert_id)
+        result.is_stateful = binder.state is not None and binder.state.stores_insert_id
+        return result
+    e.is_stateful = True
+    if not isinstance(e.args[0].constant, int):
+        _add_row_call(binder.context, e, _store_for_row)
+    return None
+
+
+@row_rule("last_insert_id")
+def _build_last_insert_id(_: RowContext, e: FunctionCall) -> Expr:
+    def store(run: Run, value: int | None) -> int | None:
+        return store_insert_id(run.ctx, value)
+
+    (value,) = e.args
+    return PythonCall(
+        e.type, (value if value.type.integral else to_int(value),), function=PythonFunction(store), is_stateful=True
+    )
+
+
+@lowers_call("last_insert_id")
+def _lower_last_insert_id(call: SqlCall) -> str:
+    if call.node.keywords:
+        return as_unsigned(TypedSql(_call_for_row(call, TypedSql(as_integer(call.args[0]), types.INT)), types.INT))
+    value = call.args[0].constant
+    return call.builder.bind_session_value(lambda ctx, _: store_insert_id(ctx, value), types.UINT)
+
+
+_action = partial(declare, returns=types.INT, volatility=Volatility.VOLATILE)
+_action("benchmark", arity=2, args=(ANY, ANY), sql="CAST(0 AS BIGINT)", display_width=1)
+row_rule("benchmark")(lambda _, e: Constant(e.type, value=0))
+_action("sleep", arity=1, pins=FIRST, nullable=Nullable.NEVER, needs_constants=True)
+
+
+async def _sleep_for_row(_: Engine | None, ctx: SessionContext, values: list[Value]) -> int:
+    if values[0] is None or values[0] < 0:
+        raise mysql_error(ER.WRONG_ARGUMENTS, "sleep")
+    await sleep(ctx, values[0], alone=False)
+    return 0
+
+
+@binds_call("sleep")
+def _bind_sleep(binder: Binder, e: FunctionCall) -> Expr | None:
+    if binder.context.written_value and e.args[0].type.numeric:
+        return _call_from_row_program(e, [make_double(e.args[0])], _sleep_for_row)
+    seconds = e.args[0].constant
+    if not e.args[0].is_literal or isinstance(seconds, bytes):
+        _add_row_call(binder.context, e, _sleep_for_row)
+        return None
+    if isinstance(seconds, str):
+        seconds = string_double(seconds)
+    if seconds is None or float(seconds) < 0:
+        raise mysql_error(ER.WRONG_ARGUMENTS, "sleep")
+    binder.context.sleeps.append(float(seconds))
+    return None
+
+
+@lowers_call("sleep")
+def _lower_sleep(call: SqlCall) -> str:
+    if call.node.keywords:
+        return _call_for_row(call, TypedSql(as_double(call.args[0]), types.DOUBLE))
+    return "CAST(0 AS BIGINT)"  # The statement sleeps before the query runs.
+
+
+def _bind_session_call(function: Callable[..., Awaitable[Value]], binder: Binder, e: FunctionCall) -> Expr | None:
+    """The call runs once before the query, unless its arguments read rows."""
+    context = binder.context
+    services = context.plan_ctx.services
+
+    async def run(_: Engine | None, ctx: SessionContext, values: list[Value]) -> Value:
+        return await function(services, ctx, *values)
+
+    if context.written_value:
+        return _call_from_row_program(e, e.args, run)
+    if any(one.origin or isinstance(one, Subquery | BoundAggregate | BoundWindow) for one in e.walk()):
+        _add_row_call(context, e, run)
+        return None
+    context.calls.append(call := SessionCall(len(context.calls), run, e.args))
+    result = bind_session_value(e.operation, call.read_result, e.type, args=e.args)
+    result.is_volatile = not context.runs_calls_first
+    return result
+
+
+def declare_session_call(
+    run: Callable[..., Awaitable[Value]],
+    arity: int | tuple[int, int],
+    *names: str,
+    **properties: Unpack[CommonProperties],
+) -> None:
+    """Register `run(services, ctx, *arguments)`, which uses the writer's state and returns an integer."""
+    properties["needs_writer"] = True
+    _action(*names, arity=arity, **properties)
+    binds_call(names[0])(partial(_bind_session_call, run))
+    lowers_call(names[0])(lambda call: _call_for_row(call, *call.args))
+
+
+def _lock_function(name: str, arity: int, call: Callable[..., Value], **properties: Unpack[CommonProperties]) -> None:
+    """Register `call(engine, ctx, *arguments)`."""
+
+    async def run(services: InstanceServices, ctx: SessionContext, *values: Value) -> Value:
+        result = call(services.engine, ctx, *values)
+        return await result if isinstance(result, Awaitable) else result
+
+    declare_session_call(run, arity, name, **properties)
+
+
+_lock_function("get_lock", 2, named_locks.get_lock, display_width=1)
+_lock_function("release_lock", 1, named_locks.release_lock, display_width=1, allowed_in_default=False)
+_lock_function("release_all_locks", 0, named_locks.release_all_locks, allowed_in_default=False)
+_lock_function(
+    "is_free_lock",
+    1,
+    lambda engine, ctx, name: named_locks.is_free_lock(engine, name),
+    display_width=1,
+    allowed_in_default=False,
+)
+
+_lock_function(
+    "is_used_lock", 1, lambda engine, ctx, name: named_locks.is_used_lock(engine, name), allowed_in_default=False
+)
+
+special("default", DEFAULT_OF.lower())
+row_rule("default")(lambda _, e: Unsupported(e.type))
+
+
+@binds_syntax("default")
+def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
+    if len(node.expressions) != 1 or not isinstance(node.expressions[0], exp.Column):
+        raise mysql_error(ER.PARSE_ERROR, "DEFAULT", 1)
+    reference = binder.bind(node.expressions[0], scope)
+    column = None if reference.origin is None else reference.origin.column
+    if column is None:
+        raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, node.expressions[0].name)
+    value = binder.bind(default_of(column), Scope())
+    return FunctionCall(reference.type, (value,), operation="default")
+
+
+@lowers_call("default")
+def _lower_default(call: SqlCall) -> str:
+    return f"CAST({cast_to(call.args[0], call.node.type)} AS {types.duckdb_type(call.node.type)})"
+
+
+def default_of(column: Column) -> exp.Expression:
+    """Return the expression that DEFAULT(column) stands for. Raises 1364 if the column has no default."""
+    if column.default is None and (column.default_dropped or not column.nullable) and not column.auto_increment:
+        raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, column.name)
+    sql = column.default or ("0" if column.auto_increment else "NULL")
+    if local_default(column) != column.default:
+        # The cast converts the literal's offset to the session's time zone.
+        sql = f"CAST({sql} AS DATETIME({column.type.scale or 0}))"
+    value: exp.Expression = parse_one_mysql(f"SELECT {sql}").expressions[0]
+    return value
+
+
+def with_defaults(node: exp.Expression, table: Table) -> exp.Expression:
+    """Replace each DEFAULT(column) of `table` in `node` by the column's default. Raises 1364."""
+
+    def substitute(call: exp.Expression) -> exp.Expression:
+        if not isinstance(call, exp.Anonymous) or str(call.this).upper() not in ("DEFAULT", DEFAULT_OF):
+            return call
+        column = table.column(call.expressions[0].name) if call.expressions else None
+        return call if column is None else default_of(column)
+
+    return node.transform(substitute) if node.find(exp.Anonymous) is not None else node

@@ -1,3 +1,0 @@
-"""The spatial functions. Importing the package registers all of them; `aurora_mysql.spatial` has the algorithms."""
-
-from aurora_mysql.sql.functions.spatial import accessors, analysis, constructors, formats  # noqa: F401

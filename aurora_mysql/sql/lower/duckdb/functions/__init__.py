@@ -1,1 +1,0 @@
-"""Lowers the calls of built-in scalar functions. `calls` is the mechanism, and each theme has a module of hooks."""

@@ -1,1 +1,0 @@
-"""Spells the built-in functions whose declarations have neither an opcode nor a sufficient Python body."""
