@@ -754,6 +754,12 @@ class StatementCache:
         """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
 
+def find_long_runs(sql: bytes, min_units: int) -> list[tuple[int, int, int, bytes | None]]:
+    """Return each run's start and end in characters, its number of units, and the encoded literals of an IN list.
+
+    The literals are None if the forms of the items differ, and empty for other runs.
+    """
+
 def fold_long_statement(sql: bytes, values: _Row | None, max_byte: int) -> _LongStatement | None:
     """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`."""
 

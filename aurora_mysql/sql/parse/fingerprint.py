@@ -13,7 +13,6 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.bound_values import BoundText
 from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.hints import parse_plan_hints
-from aurora_mysql.sql.parse.rewrites import list_rewrite
 from aurora_mysql.sql.parse.rewrites.lifted_values import (
     HEX_KINDS,
     find_lifted_values,
@@ -21,7 +20,9 @@ from aurora_mysql.sql.parse.rewrites.lifted_values import (
     lift_values,
     read_negative,
 )
+from aurora_mysql.sql.parse.rewrites.list_parameters import collapse_lists, may_have_lists
 from aurora_mysql.sql.parse.samples import Sample
+from aurora_mysql.sql.parse.tokens.rewriter import Literals
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, join_with_hints
 from aurora_mysql.sql.result import Value
@@ -155,10 +156,10 @@ def parameterize(statement: Statement) -> Fingerprint:
     return _extract_literals(statement)
 
 
-def _rewrite_values(statement: Statement) -> tuple[list[str], list_rewrite.Literals]:
+def _rewrite_values(statement: Statement) -> tuple[list[str], Literals]:
     """Return the tokens and the literals with long lists collapsed or, if there are none, with values lifted."""
-    if statement.sample is None and list_rewrite.may_have_lists(statement):
-        tokens, literals = list_rewrite.collapse_lists(statement, _find_row_clauses(statement))
+    if statement.sample is None and may_have_lists(statement):
+        tokens, literals = collapse_lists(statement, _find_row_clauses(statement))
         if len(tokens) != len(statement.tokens) or any(kind[0] == "*" for kind, _ in literals.values()):
             return tokens, literals
     lifted = lift_values(statement)

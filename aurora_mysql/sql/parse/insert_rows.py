@@ -15,9 +15,9 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.fingerprint import find_first_row, parameterize
 from aurora_mysql.sql.parse.grammar.operators import CONCATENATION
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
-from aurora_mysql.sql.parse.rewrites.list_rewrite import TokenRewriter
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.text_patterns import cut_any_length, same_values
+from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, encode_in_slices, to_literal

@@ -20,8 +20,7 @@ from aurora_mysql.sql.parse.joins import apply_join_precedence
 from aurora_mysql.sql.parse.meta_keys import IGNORES, INTO_NAMES, PARAM, REPLACES, ROW_ALIAS, ROW_COLUMNS, MetaKey
 from aurora_mysql.sql.parse.quoted_keywords import try_parse_stored
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
-from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
-from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
+from aurora_mysql.sql.parse.rewrites.list_parameters import ANY_OF, CASE_OF_LIST, EACH
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 from aurora_mysql.sql.parse.samples import mark_sample
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS

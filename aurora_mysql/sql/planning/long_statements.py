@@ -28,11 +28,19 @@ from aurora_mysql.sql.parse.insert_rows import try_read_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.parser import SHORT_LIST
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
-from aurora_mysql.sql.parse.rewrites.list_rewrite import LIST_THRESHOLD, TokenRewriter, may_have_lists
+from aurora_mysql.sql.parse.rewrites.list_parameters import may_have_lists
 from aurora_mysql.sql.parse.samples import PackedParams, Repetition, Sample
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, same_values
+from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import Statement, Units, encode_in_slices, join_with_hints, to_literal
+from aurora_mysql.sql.parse.tokens.statement import (
+    LIST_THRESHOLD,
+    Statement,
+    Units,
+    encode_in_slices,
+    join_with_hints,
+    to_literal,
+)
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.dml.delete import DeletePlan

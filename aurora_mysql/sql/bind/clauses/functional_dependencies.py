@@ -23,7 +23,7 @@ from aurora_mysql.sql.functions.lookup import is_volatile_call
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items, unwrap_scalar
 from aurora_mysql.sql.parse.parser import LIST_PARAM
-from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
+from aurora_mysql.sql.parse.rewrites.list_parameters import ANY_OF
 
 #: Predicates that are never true if one of their two operands is NULL.
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Like)

@@ -1,4 +1,4 @@
-"""Binds long literal lists in IN and CASE (see `sql/parse/rewrites/list_rewrite.py`) as list parameters.
+"""Binds long literal lists in IN and CASE (see `sql/parse/rewrites/list_parameters.py`) as list parameters.
 
 This works for values that are compared directly or after case folding. :mod:`.mixed_lists` handles most others. The
 rest is expanded item by item and pinned in the plan.
@@ -22,8 +22,7 @@ from aurora_mysql.sql.bound_tree.predicates import LongInList
 from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import row_items
 from aurora_mysql.sql.parse.parser import IS_SHORT_LIST, LIST_PARAM, ROW_LIST_PARAMS, literal_text
-from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
-from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
+from aurora_mysql.sql.parse.rewrites.list_parameters import ANY_OF, CASE_OF_LIST, EACH
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import common_collation
@@ -84,7 +83,7 @@ def _takes_list(context: BindContext, e: Expr, first: exp.Expression) -> bool:
 
 
 def _find_mixed_values(context: BindContext, node: exp.In) -> tuple[Value, ...] | None:
-    """Return and pin the list of an IN that :mod:`aurora_mysql.sql.parse.rewrites.mixed_lists` collapsed, else None."""
+    """Return and pin the values of an IN with a mixed list, else None."""
     only = node.expressions[0] if len(node.expressions) == 1 else None
     if not isinstance(only, exp.Anonymous) or only.this != ANY_OF or not has_list(context, only):
         return None

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from aurora_mysql.sql.parse.rewrites.list_rewrite import LIST_THRESHOLD, TokenRewriter
-from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, parse_number_token
+from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
+from aurora_mysql.sql.parse.tokens.statement import LIST_THRESHOLD, BoundBytes, Statement, parse_number_token
 from aurora_mysql.sql.result import Value
 
 #: The kinds of a lifted hexadecimal literal without and with _binary, and of lifted `BoundBytes`.

@@ -4,7 +4,7 @@
     ((((( ... a ... )))))                               (((a)))
     F(F( ... F(F(F(a, 1), 2), 3) ... , 99), 100)        F(_NESTED(F(F(a, 1), 2), F(_NESTED(), L), N), 100)
 
-L is a list parameter (see :mod:`.list_rewrite`) with the literals of levels 3 to 99, or one literal if they are all
+L is a list parameter (see :mod:`.list_parameters`) with the literals of levels 3 to 99, or one literal if they are all
 equal. N lists the level numbers. The outermost level is kept for the surrounding expression, and the innermost levels
 determine the type that the others must preserve. If the folded statement is rejected, the original is planned.
 """
@@ -16,7 +16,7 @@ from collections.abc import Container
 from dataclasses import dataclass, replace
 
 from aurora_mysql.sql.parse.rewrites.depth_check import MAX_LEVELS
-from aurora_mysql.sql.parse.rewrites.list_rewrite import Literals, Replacement, TokenRewriter
+from aurora_mysql.sql.parse.tokens.rewriter import Literals, Replacement, TokenRewriter
 from aurora_mysql.sql.parse.tokens.statement import LIST_STATEMENTS, Statement
 
 #: Shallower nesting is left alone, because the text cache and the row store can serve it.

@@ -14,13 +14,12 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
-from aurora_mysql.core._native import TextRows
+from aurora_mysql.core._native import TextRows, find_long_runs, unpack_units
 from aurora_mysql.core.types import LongStatement
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
-from aurora_mysql.sql.parse.tokens.literal_lists import try_read_list
 from aurora_mysql.sql.parse.tokens.program_blocks import has_open_block
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher
 from aurora_mysql.sql.parse.tokens.version_comments import read_marker
@@ -45,6 +44,9 @@ SHORT_DECIMAL_DIGITS = 10
 MAX_TOKENS = 3_000_000
 _BYTES_PER_TOKEN = 1000
 _MAX_HINT_COMMENTS = 16
+#: A run of this many units is planned as list parameters.
+LIST_THRESHOLD = 1_000
+_COMMA = re.compile(r"\s*,")
 
 
 def too_many_tokens() -> MySQLError:
@@ -152,6 +154,7 @@ def split(
     match = make_matcher(sql, backslash=backslash, ansi_quotes=ansi_quotes)
     has_invalid = has_invalid_bytes(sql)
 
+    lists: dict[int, tuple[int, bytes]] | None = None if reads_lists and not has_invalid else {}
     reads_runs = starts is None and not has_invalid and length <= SLICE_CHARS
 
     #: Edits to the statement's text, such as for version comment markers and invalid bytes.
@@ -201,12 +204,12 @@ def split(
             starts[len(tokens) :] = [start]
         if len(tokens) > MAX_TOKENS and current.type not in ("INSERT", "REPLACE"):
             raise too_many_tokens()
-        if tokens and tokens[-1] == "(" and text[0] in "'0123456789" and not has_invalid and _opens_in_list(current):
-            run = try_read_list(sql, start) if reads_lists else None
-            if run is not None:
-                list_kind, values, offset = run
-                current.literals[len(tokens)] = (list_kind, values)
-                tokens.append(sql[start:offset])
+        if tokens and tokens[-1] == "(" and text[0] in "'0123456789" and _starts_list(current, text):
+            lists = _find_long_lists(sql, backslash=backslash) if lists is None else lists
+            if start in lists and _COMMA.match(sql, offset):
+                offset, values = lists[start]
+                current.literals[len(tokens)] = ("*s" if kind == "string" else "*i", unpack_units(values))
+                tokens.append(sql[start:offset].rstrip())
                 continue
         if kind == "word":
             if text in ("N", "n") and sql.startswith("'", offset):
@@ -280,10 +283,28 @@ def _accepts_hints(statement: Statement) -> bool:
     return has_room and tokens[-1][:8].upper() in ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE")
 
 
-def _opens_in_list(statement: Statement) -> bool:
-    """Return True if the parenthesis that ends `statement` opens an IN list that may become a list parameter."""
+def _find_long_lists(sql: str, *, backslash: bool) -> dict[int, tuple[int, bytes]]:
+    """Return the end and the encoded literals of each long IN list of one form, by its start.
+
+    Tokenizing each literal of an IN list would take longer than running the query.
+    """
+    if len(sql) < 2 * LIST_THRESHOLD:
+        return {}
+    # The core takes each backslash for an escape character.
+    text = encode_in_slices(sql if backslash else sql.replace("\\", " "), "strict")
+    return {
+        start: (end, values)
+        for start, end, _, values in find_long_runs(text, LIST_THRESHOLD)
+        if values and (backslash or sql.find("\\", start, end) < 0)
+    }
+
+
+def _starts_list(statement: Statement, token: str) -> bool:
+    """Return True if `token` is an integer or a string that starts an IN list, which may become a list parameter."""
     tokens = statement.tokens
-    return len(tokens) > 1 and tokens[-2].upper() == "IN" and statement.type in LIST_STATEMENTS
+    if len(tokens) < 2 or tokens[-2].upper() != "IN" or statement.type not in LIST_STATEMENTS:
+        return False
+    return token[0] == "'" or (token.isascii() and token.isdigit() and parse_number_token(token)[0] == "i")
 
 
 #: Statement types that may use list parameters. An INSERT's literals are handled as rows instead.

@@ -12,7 +12,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_rows, try_read_token_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
-from aurora_mysql.sql.parse.rewrites.list_rewrite import TokenRewriter
+from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
 

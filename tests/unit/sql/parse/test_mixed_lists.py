@@ -7,7 +7,7 @@ import pytest
 from aurora_mysql.sql.bind.operations import long_lists
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.fingerprint import parameterize
-from aurora_mysql.sql.parse.rewrites import list_rewrite
+from aurora_mysql.sql.parse.rewrites import list_parameters
 from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.exhaustive import mark_variants
 from tests.support.fast_path_session import Session, in_session
@@ -34,7 +34,7 @@ _LISTS = (
 
 
 def lists_are(patch: pytest.MonkeyPatch):
-    return lambda gathered: patch.setattr(list_rewrite, "LIST_THRESHOLD", 3 if gathered else 10**6)
+    return lambda gathered: patch.setattr(list_parameters, "LIST_THRESHOLD", 3 if gathered else 10**6)
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.parse import bound_values, parser
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.parser import parse_fingerprint
-from aurora_mysql.sql.parse.rewrites import list_rewrite
+from aurora_mysql.sql.parse.rewrites import list_parameters
 from aurora_mysql.sql.parse.tokens import lexer, scanner, statement
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.planning import prepared_plans
@@ -137,7 +137,7 @@ def test_long_lists_match_short_lists(tmp_path: Path, monkeypatch: pytest.Monkey
         queries += [f"SELECT COUNT(*), MAX(a) FROM ({union}) u" for union in _UNIONS]
         queries += [f"SELECT id, s FROM t WHERE (id, s) IN ({union})" for union in _UNIONS]
         short = [await run(query) for query in queries]
-        monkeypatch.setattr(list_rewrite, "LIST_THRESHOLD", 3)
+        monkeypatch.setattr(list_parameters, "LIST_THRESHOLD", 3)
         for _ in range(2):  # with a new plan, then with the cached plan
             assert [await run(query + " ") for query in queries] == short
         await run("UPDATE t SET v = 100 WHERE id IN (1, 3, 4, 9)")

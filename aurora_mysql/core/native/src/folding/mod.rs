@@ -1,9 +1,10 @@
 //! Folds the repeated parts of a statement, so that one plan serves any number of them.
 //!
 //! The rows of VALUES, the items of IN and the branches of CASE are replaced by one of each form. The result is a short,
-//! ordinary statement: the *sample*. `sql/executor/folded_statements.py` plans it, after the tokenizer and the parser
+//! ordinary statement: the *sample*. `sql/native/folded_statements.py` plans it, after the tokenizer and the parser
 //! have confirmed what this scan has found.
 
+pub mod long_runs;
 mod runs;
 
 use bumpalo::Bump;

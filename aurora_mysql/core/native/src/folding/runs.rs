@@ -1,4 +1,4 @@
-//! Reads a *run*: the items of IN or the branches of CASE or UNION, which are its *units*.
+//! Reads a *run*: the items of IN, the branches of CASE or UNION or the terms of OR or AND, which are its *units*.
 //!
 //! Units have the same form if they differ only in literals of the same type.
 
@@ -11,13 +11,42 @@ use crate::wire::literals::Query;
 
 const MAX_FORMS: usize = 32;
 const MAX_UNIT_TOKENS: usize = 200;
-const MAX_QUERY_BYTES: usize = 4096;
+pub const MAX_QUERY_BYTES: usize = 4096;
 const MIN_QUERIES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum RunKind {
     Items,
     Branches,
+    Queries,
+    OrTerms,
+    AndTerms,
+}
+
+impl RunKind {
+    pub fn get_separator(self) -> &'static str {
+        match self {
+            Self::Items => ",",
+            Self::Branches => "WHEN",
+            Self::Queries => "UNION",
+            Self::OrTerms => "OR",
+            Self::AndTerms => "AND",
+        }
+    }
+
+    /// Returns true if a token outside parentheses ends a unit.
+    fn ends_at(self, token: &[u8]) -> bool {
+        match self {
+            Self::Items => is_one_of(token, &[",", ")"]),
+            Self::Branches => is_one_of(token, &["WHEN", "ELSE", "END"]),
+            Self::Queries => is_one_of(token, &["UNION", ")", "ORDER"]),
+            Self::OrTerms => {
+                is_one_of(token, &["OR", "THEN", "GROUP", "HAVING", "LIMIT", "FOR", "LOCK"])
+                    || Self::Queries.ends_at(token)
+            }
+            Self::AndTerms => is_one_of(token, &["AND", "XOR"]) || Self::OrTerms.ends_at(token),
+        }
+    }
 }
 
 pub struct Run<'a> {
@@ -62,7 +91,7 @@ impl<'a> Folder<'a> {
     /// Folds the run that follows its opening parenthesis or its first WHEN. Returns `None` without reading it.
     pub(super) fn try_fold_run(&mut self, kind: RunKind, arena: &'a Bump) -> Option<Run<'a>> {
         let (mut rest, mut shape, mut forms, mut units) = (self.rest, Query::default(), Vec::<Form>::new(), Vec::new());
-        let separator = if kind == RunKind::Items { "," } else { "WHEN" };
+        let separator = kind.get_separator();
         let mut width = 0;
         shape.bound = self.query.bound;
         loop {
@@ -191,8 +220,7 @@ fn read_catalog_query<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<usize
 }
 
 /// Reads a unit into `shape`. Returns its length, and the token that ends it.
-fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Option<(usize, &'a [u8])> {
-    let ends: &[_] = if kind == RunKind::Items { &[",", ")"] } else { &["WHEN", "ELSE", "END"] };
+pub fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Option<(usize, &'a [u8])> {
     let (mut length, mut depth) = (0, 0_usize);
     shape.clear();
     shape.key.push(b'('); // A hexadecimal literal may start the unit.
@@ -201,7 +229,7 @@ fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Option
         let token = rest.get(..shape.read_token(rest)?)?;
         match token {
             [b'0'..=b'9' | b'\'', ..] | b" " => {}
-            _ if depth == 0 && is_one_of(token, ends) => {
+            _ if depth == 0 && kind.ends_at(token) => {
                 shape.key.truncate(shape.key[..key_length].trim_ascii_end().len());
                 return (length > 0).then_some((length, token));
             }
@@ -209,7 +237,8 @@ fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Option
             b")" => depth = depth.checked_sub(1)?,
             [b'#', ..] | [b'-', b'-', ..] | [b'/', b'*', ..] => return None,
             // The planner finds a run as the nearest IN or CASE around its literals.
-            _ if is_one_of(token, &["SELECT", "IN", "CASE"]) => return None,
+            _ if is_one_of(token, &["IN", "CASE"]) => return None,
+            _ if is_one_of(token, &["SELECT"]) && kind != RunKind::Queries => return None,
             _ => {}
         }
         length += token.len();

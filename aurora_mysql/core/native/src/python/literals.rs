@@ -15,7 +15,7 @@ use super::statement::StatementCache;
 use super::text_rows::{TextRows, run_contained};
 use crate::collation::has_only_bytes_up_to;
 use crate::exec::cost::estimate_list_work;
-use crate::folding::{Limits, fold};
+use crate::folding::{Limits, fold, long_runs};
 use crate::values::temporal::format_time;
 use crate::values::{Value, Values, encode_values, is_utf8};
 use crate::wire::literal_kinds::{classify, measure};
@@ -127,6 +127,24 @@ pub fn fold_long_statement<'py>(
         (decode_sql(py, &it.sample)?, to_tuple(py, Values(&it.bound))?, to_tuple(py, Values(&it.literals))?);
     let fields = (sample, bound, literals, it.runs, it.packed, it.varying, it.varying_in_size, it.list_work, it.rows);
     fields.into_pyobject(py).map(Some)
+}
+
+/// The start and the end of a run in characters, its number of units, and its literals.
+type LongRun = (usize, usize, usize, Option<Vec<u8>>);
+
+#[pyfunction]
+pub fn find_long_runs(py: Python<'_>, sql: &[u8], min_units: usize) -> PyResult<Vec<LongRun>> {
+    run_contained(py, sql.len(), || {
+        let mut unread = 0;
+        let mut chars = 0;
+        let mut count_chars = |end: usize| {
+            chars += sql[unread..end].iter().filter(|byte| !matches!(byte, 0x80..0xc0)).count();
+            unread = end;
+            chars
+        };
+        let runs = long_runs::find_long_runs(sql, min_units).into_iter();
+        runs.map(|run| (count_chars(run.span.start), count_chars(run.span.end), run.unit_count, run.literals)).collect()
+    })
 }
 
 #[pyfunction]
