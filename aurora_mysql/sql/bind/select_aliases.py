@@ -63,4 +63,4 @@ def _bind_outer_item(binder: Binder, node: exp.Column, item: exp.Expression, out
     binder.state.outer_reads.add(id(node))
     e = binder.state.bound[id(item)]
     # The subquery receives only the number, and not the text of its branch.
-    return e if e.branch_scale is None else Relabel(e.type, (e,), **e.copy_facts())
+    return e if e.branch_scale is None else Relabel(e.type, (e,), operation="outer_item", **e.copy_facts())

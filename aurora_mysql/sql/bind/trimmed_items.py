@@ -44,7 +44,7 @@ class ItemTrimmer:
     def _trim(self, e: Expr) -> tuple[TrimmedItem, bool]:
         if isinstance(e, LongInList):
             return self._trim(e.expansion)
-        if not e.operation or isinstance(e, Unsupported):
+        if e.operation in ("", "outer_item") or isinstance(e, Unsupported):
             return self._trim(e.args[0])
         self._remaining -= 1
         if self._remaining < 0:

@@ -7,7 +7,7 @@ from dataclasses import fields
 from functools import cache
 
 from aurora_mysql.sql.bound_tree.calls import FunctionCall, SessionValue
-from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Parameter, RepeatedParameter
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Parameter, RepeatedParameter, pair_operands
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
 
@@ -48,13 +48,15 @@ def is_same_value(a: Expr, c: Expr) -> bool:
         return (are_fixed or indexes[0] == indexes[1]) and (a.value, a.written) == (c.value, c.written)
     if type(a) is not type(c) or len(a.args) != len(c.args):
         return False
+    if (pairs := pair_operands(a, c)) is None or not all(is_same_value(*pair) for pair in pairs):
+        return False
     kind: type = type(a)
     return all(_is_same_field(getattr(a, name), getattr(c, name)) for name in _list_compared_fields(kind))
 
 
 @cache
 def _list_compared_fields(kind: type) -> list[str]:
-    return ["operands", *(one.name for one in fields(kind)[len(fields(Expr)) :] if one.compare)]
+    return [one.name for one in fields(kind)[len(fields(Expr)) :] if one.compare]
 
 
 def _is_same_field(a: object, c: object) -> bool:

@@ -21,6 +21,9 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import MISSING, Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
+#: A cached plan must not keep longer literals of its first execution alive.
+MAX_KEPT_CHARS = 256
+
 
 @dataclass(slots=True)
 class BranchScale:
@@ -73,6 +76,16 @@ def _list_written(nodes: Sequence[Expr]) -> Iterator[Expr]:
             yield from _list_written(e.args)
 
 
+def pair_operands(a: Expr, c: Expr) -> list[tuple[Expr, Expr]] | None:
+    """Return the written nodes that stand in the same places below `a` and `c`, or None if the places differ.
+
+    `operands` can't serve for this, because it lists a node that stands in several places only once.
+    """
+    first = list(_list_written(a.args))
+    second = list(_list_written(c.args))
+    return list(dict.fromkeys(zip(first, second, strict=True))) if len(first) == len(second) else None
+
+
 @dataclass(slots=True, eq=False, kw_only=True)
 class Relabel(Expr):
     """The argument's value under another type."""
@@ -91,6 +104,11 @@ class BoundLiteral(Expr):
 
     #: The text of a number that is not an integer, or the value of TRUE, FALSE or a typed literal.
     written: Value = None
+
+    def break_cycles(self) -> None:
+        """Release a parameter's long string after planning, because a plan that takes locks keeps its tree."""
+        if not self.is_pinned:
+            self.value = ""
 
 
 @dataclass(slots=True, eq=False)

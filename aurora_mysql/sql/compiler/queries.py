@@ -20,7 +20,7 @@ from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bind.statement import StatementBinder
 from aurora_mysql.sql.bind.target_rows import TargetRows
-from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.expressions import MAX_KEPT_CHARS, Expr
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, InputSelect
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.sources import TableSource
@@ -36,8 +36,6 @@ from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
 
-#: A cached plan must not keep longer literals of its first execution alive.
-MAX_KEPT_CHARS = 256
 #: Deferred lowering runs on the event loop, so a larger tree is lowered during planning, which may use a thread.
 _MAX_DEFERRED_BYTES = 200_000
 #: The approximate sizes of the parts of a bound tree, with their access plans.

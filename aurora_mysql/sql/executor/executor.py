@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Hashable, Sequence
 from contextlib import aclosing
 from functools import partial
+from typing import Any
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import Table
@@ -145,13 +146,15 @@ class Executor:
 
     # -- stored programs ------------------------------------------------------------------------------------------
 
-    async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
+    def __call__(
+        self, ctx: SessionContext, statement: Statement, tx: Transaction | None
+    ) -> Coroutine[Any, Any, Result]:
         """Run a statement of a stored program (see :class:`aurora_mysql.sql.context.services.RunInner`).
 
         Raises:
             MySQLError: the errors of :meth:`run`; 1422 for a statement that would end the enclosing transaction.
         """
-        return await self._runner.run_inner(ctx, statement, tx)
+        return self._runner.run_inner(ctx, statement, tx)
 
     def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
         return sql_prepare.try_call_from_program(self, statement, caller)

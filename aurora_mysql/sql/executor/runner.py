@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
@@ -132,6 +132,7 @@ class Runner:
     async def _attempt(self, ctx: SessionContext, request: Request) -> Result:
         known = request.known
         if known is not None and known.found is not None:
+            self._check_access(ctx, request, known.found)
             _add_warnings(ctx, known.warnings)
             result = await self._start(ctx, request, known.found, request.params, "")
             if not known.found.headings or not isinstance(result, ResultSet | EncodedResult):
@@ -148,6 +149,7 @@ class Runner:
         warnings = find_form_warnings(statement) if shows_warnings else ()
         _add_warnings(ctx, warnings)
         cached, params = await self._planning.plan_any(ctx, statement)
+        self._check_access(ctx, request, cached)
         if shows_warnings:
             _add_warnings(ctx, cached.hint_warnings)
         catalog = self._services.engine.catalog
@@ -159,15 +161,26 @@ class Runner:
         name = partial(name_result_columns, result, cached.headings, params, literal_texts(statement))
         return await asyncio.to_thread(name) if len(cached.headings) > _WIDE_RESULT_THRESHOLD else name()
 
-    async def _start(
-        self, ctx: SessionContext, request: Request, cached: CachedPlan, params: Sequence[Value], sql: str
-    ) -> Result:
-        """Check that the session may run a plan, and run it. A schema change needs `sql` for the binary log."""
+    def _check_access(self, ctx: SessionContext, request: Request, cached: CachedPlan) -> None:
+        """Raise unless the session may run a plan. This precedes the plan's warnings, which may name an index."""
         if request.tx is not None:
             check_nested_plan(self._services, ctx, request.tx, cached.plan)
         self._planning.check_privileges(ctx, cached)
+
+    def _start(
+        self, ctx: SessionContext, request: Request, cached: CachedPlan, params: Sequence[Value], sql: str
+    ) -> Awaitable[Result]:
+        """Start to run a plan. A schema change needs `sql` for the binary log.
+
+        This is no coroutine, because each frame that waits reduces the depth to which stored functions can nest.
+        """
         if request.tx is not None:
-            return await run_nested_plan(ctx, request.tx, cached.plan, params)
+            return run_nested_plan(ctx, request.tx, cached.plan, params)
+        return self._run_outermost(ctx, request, cached, params, sql)
+
+    async def _run_outermost(
+        self, ctx: SessionContext, request: Request, cached: CachedPlan, params: Sequence[Value], sql: str
+    ) -> Result:
         result = await run_plan(self._services, ctx, cached.plan, params, sql)
         if isinstance(result, EncodedResult):
             result.rerun = lambda tx: self.run_inner(ctx, request.read_statement(), tx)

@@ -180,8 +180,12 @@ def find_key_column(key: Expr, merged: Merged) -> tuple[Source, int] | None:
 
 def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
     """Return True if `order` has all of `values`, and so leaves no ties between rows that differ in them."""
-    present = {find_column(term.value, {}) or strip_labels(term.value) for term in order}
-    return all((find_column(term.value, {}) or strip_labels(term.value)) in present for term in values)
+    return set(map(_identify_term, order)).issuperset(map(_identify_term, values))
+
+
+def _identify_term(term: OrderTerm) -> tuple[object, str | None]:
+    """Return what two terms share if they consider the same rows equal."""
+    return find_column(term.value, {}) or strip_labels(term.value), term.value.type.collation
 
 
 @dataclass(slots=True)

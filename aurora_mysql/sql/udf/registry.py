@@ -1,6 +1,6 @@
 """Collect the Python UDFs that generated SQL calls, and register them with DuckDB.
 
-Built-in functions get their UDF from their entry in `sql/functions`. This package has the UDFs for conversions and
+Built-in functions get their UDF from their entry in `sql/builtins`. This package has the UDFs for conversions and
 operators. UDF names appear in redo records and in offloaded reads, so never rename or remove one.
 """
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from aurora_mysql.sql.bound_tree.analysis import is_same_value
-from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.expressions import Expr, pair_operands
 from aurora_mysql.sql.bound_tree.operators import BoundCast
 from aurora_mysql.sql.type_rules.collations import is_implicit_collation
 
@@ -24,12 +24,10 @@ def strip_conversions(e: Expr) -> Expr:
 def is_equivalent(a: Expr, c: Expr) -> bool:
     """Return True if the two differ at most in calls that don't change a value."""
     a, c = strip_conversions(a), strip_conversions(c)
-    first = a.operands
-    second = c.operands
-    if not first or (a.operation, a.type.kind, len(first)) != (c.operation, c.type.kind, len(second)):
+    if (a.operation, a.type.kind) != (c.operation, c.type.kind) or not (pairs := pair_operands(a, c)):
         return is_same_value(a, c)
     t = a.type if isinstance(a, BoundCast) else c.type  # other types follow from the arguments
-    return all(map(is_equivalent, first, second)) and is_same_value(replace(a, args=c.args, type=t), c)
+    return all(is_equivalent(*pair) for pair in pairs) and is_same_value(replace(a, args=c.args, type=t), c)
 
 
 def _returns_argument(e: Expr) -> bool:

@@ -18,7 +18,14 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.string_mixes import find_malformed_literal
 from aurora_mysql.sql.bound_tree.conversions import make_bytes
-from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Constant, Expr, Parameter, RepeatedParameter
+from aurora_mysql.sql.bound_tree.expressions import (
+    MAX_KEPT_CHARS,
+    BoundLiteral,
+    Constant,
+    Expr,
+    Parameter,
+    RepeatedParameter,
+)
 from aurora_mysql.sql.functions.column_coercion import find_variable_type
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET, LITERAL_COLLATION
 from aurora_mysql.sql.parse.fingerprint import measure_literal
@@ -70,7 +77,7 @@ def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> Expr:
     e.param_index = index
     e.has_literals = is_string
     e.is_placeholder = is_string and index in context.plan_ctx.placeholders
-    return e
+    return context.plan_ctx.track_temporary(e) if len(text) > MAX_KEPT_CHARS else e
 
 
 def _make_parameter(node: exp.Literal, t: SqlType, index: int) -> BoundLiteral:

@@ -203,7 +203,7 @@ def _bind_extract(binder: Binder, node: exp.Extract, scope: Scope) -> Expr:
 
 
 @row_rule("extract")
-def _build_extract(context: RowContext, e: FunctionCall) -> Expr:
+def _build_extract(context: RowContext, e: FunctionCall) -> Expr | None:
     field = e.keywords[0].lower()
     if field == "week" and context.settings.default_week_format:
         return _build_week(context, e)

@@ -76,6 +76,8 @@ def _list_join_conditions(sources: Join | Source | None) -> list[Expr] | None:
         return [] if sources.partitions is None and sources.table.key_index is not None else None
     if not isinstance(sources, Join) or sources.is_outer:
         return None
+    if any(isinstance(e, BinaryTest) and not e.operation for e in sources.conditions):  # USING or NATURAL
+        return None
     left, right = _list_join_conditions(sources.left), _list_join_conditions(sources.right)
     return None if left is None or right is None else [*left, *right, *sources.conditions]
 

@@ -11,7 +11,8 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.output import COUNTED_LIMITS, EXACT
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
 from aurora_mysql.sql.bind.target_rows import Target
-from aurora_mysql.sql.compiler.queries import MAX_KEPT_CHARS, bind_statement, compile_select, compile_statement
+from aurora_mysql.sql.bound_tree.expressions import MAX_KEPT_CHARS
+from aurora_mysql.sql.compiler.queries import bind_statement, compile_select, compile_statement
 from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadPlan
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext

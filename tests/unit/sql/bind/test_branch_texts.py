@@ -29,3 +29,11 @@ _SETUP = [
 )
 def test_text_has_scale_of_branch(tmp_path: Path, query: str, texts: list[str]) -> None:
     assert [row[0] for row in outcomes_of(tmp_path, [*_SETUP, query])[-1][1]] == texts
+
+
+@pytest.mark.parametrize(
+    ("value", "texts"), [("(a, 1) = (SELECT 1.5, 1)", ["0", "1"]), ("REPLACE(a, '.', ',')", ["2,25", "1,50"])]
+)
+def test_subquery_of_stateful_select_reads_item(tmp_path: Path, value: str, texts: list[str]) -> None:
+    query = f"SELECT @x := CONCAT(@x, id), {_CHOICE} AS a, (SELECT {value}) FROM t"
+    assert [str(row[2]) for row in outcomes_of(tmp_path, [*_SETUP, query])[-1][1]] == texts

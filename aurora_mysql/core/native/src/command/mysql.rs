@@ -23,7 +23,7 @@ use crate::write::Writer;
 use crate::write::description::Plan;
 use crate::write::progress::{Progress, describe_update};
 
-/// `sql/executor/commands.py` writes the JSON.
+/// `sql/native/commands.py` writes the JSON.
 #[derive(Deserialize)]
 pub struct Description {
     /// The kind of each literal, or `None` for NULL.

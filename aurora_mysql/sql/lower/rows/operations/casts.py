@@ -100,7 +100,8 @@ def apply_cast(context: RowContext, e: BoundCast, value: Expr) -> Expr:
                 if length is None
                 else call(t, opcodes.String.LIMIT_LENGTH, text, make_constant(length), fallback=cut)
             )
-    return dates.convert_temporal(context, t, value)
+        case "date" | "datetime" | "time":
+            return dates.convert_temporal(context, t, value)
 
 
 def _cast_to_integer(e: BoundCast, value: Expr) -> Expr:

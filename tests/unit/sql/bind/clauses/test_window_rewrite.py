@@ -82,6 +82,8 @@ def test_window_rewrite_matches_subquery(sql: str) -> None:
         "AND price < (SELECT AVG(price) FROM line WHERE part = p.id)",
         "SELECT l.id FROM line l, part p WHERE l.part = p.id AND kind = 'a' AND RAND() < 0.5 "
         "AND price < (SELECT AVG(price) FROM line WHERE part = p.id)",
+        "SELECT l.id FROM part p JOIN line l USING (id) WHERE l.part = p.id AND kind = 'a' "
+        "AND price < (SELECT AVG(price) FROM line WHERE part = p.id)",
         # The aggregate also reads the current row of the shared table.
         "SELECT l.id FROM line l, part p WHERE l.part = p.id AND kind = 'a' "
         "AND n < (SELECT SUM(x.n - l.n) FROM line x WHERE x.part = p.id)",

@@ -1,4 +1,4 @@
-//! A stored program as one kind of caller runs it, and its compiled steps. `sql/executor/programs/` writes the JSON.
+//! A stored program as one kind of caller runs it, and its compiled steps. `sql/native/programs/` writes the JSON.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
