@@ -385,7 +385,8 @@ class ExpressionCompiler:
         subject = self.compile_key(first, expr.collation)
         kinds = {"int" if one.type.integral else one.type.kind for one in expr.args}
         is_hashed = len(items) > _MAX_COMPARED_ITEMS and len(kinds) == 1
-        is_hashed = is_hashed and all(isinstance(self.find_origin(one), Parameter) for one in items)
+        # A literal is never NULL, unlike a program's variable, which also expands to a parameter.
+        is_hashed = is_hashed and all(isinstance(one, Parameter) for one in items)
         if expr.list_index is None and not is_hashed:
             tests = (partial(self._compare_item, subject, item, expr.collation) for item in items)
             return self._connect(tests, is_and=False)
