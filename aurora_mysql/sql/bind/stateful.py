@@ -55,6 +55,7 @@ class StatefulStatement:
         has_calls: the statement calls a stored function with effects, which may change the result of any other.
         is_stateful: tests a syntax tree.
         make_loader: returns the function that runs a subquery, with the values of its outer reads as arguments.
+        list_text_reads: returns the choices of which an operation needs the text of the branch, and not the number.
         conditions: the stateful conditions, which the planner has removed from the statement.
         values: the stateful values that an UPDATE assigns.
         limits: the LIMIT and OFFSET clauses, if the planner has removed them because they apply later.
@@ -66,6 +67,7 @@ class StatefulStatement:
     has_calls: bool
     is_stateful: Callable[[exp.Expression], bool]
     make_loader: Callable[[exp.Expression, OuterReads], PythonFunction]
+    list_text_reads: Callable[[Expr], Iterable[Expr]]
     conditions: Sequence[exp.Expression] = ()
     values: list[exp.Expression] = field(default_factory=list)
     limits: Mapping[str, exp.Expression | None] = field(default_factory=dict)
@@ -105,8 +107,7 @@ class StatefulStatement:
         if id(node) in self.outer_reads or scope is self.scope:
             self.bound[id(node)] = e
         if scope is self.scope:
-            # An operation may read the parts of these: the instant, or the text of the chosen branch.
-            if not (isinstance(e, LocalTime) or (e.branch_scale is not None and e.args)):
+            if not isinstance(e, LocalTime):  # An operation may read its instant.
                 self._nodes[scope.group is not None and not scope.aggregate_depth].add(e)
             if _needs_fallback(e):
                 self.fallbacks.add(e)
@@ -136,23 +137,28 @@ class StatefulStatement:
                 e = node if node in self._nodes[is_grouped] else self._try_read_column(node, is_grouped=is_grouped)
             if e is None or not isinstance(node, Expr):
                 seen.add(node)
-                for part in list_parts(node):
-                    if isinstance(part, Expr) and part.branch_scale is not None:
-                        self._expose_text(part, part.branch_scale.text)
-                    pending.append(part)
+                pending += list_parts(node)
+                if isinstance(node, Expr) and any(arg.branch_scale for arg in node.args):
+                    for choice in self.list_text_reads(node):
+                        self._expose_text(choice, is_grouped=is_grouped)
+                        pending.append(choice)
             else:
                 column = describe_item("", e, merged=True)
                 self.inputs.add(node, bind_item(e, column), column)
 
-    def _expose_text(self, e: Expr, text: ColumnRef | None) -> None:
-        """Let the row executor read the text of the branch that `e` chooses. For a column, that is the column `text`.
+    def _expose_text(self, e: Expr, *, is_grouped: bool) -> None:
+        """Let the row executor read the text of the branch that `e` chooses. For a column, that is a hidden column.
 
         `e` stops being an input. The caller then adds its parts, or adds the column after its text, because the
-        program reads the inputs only up to the last one on which a number depends.
+        program reads the inputs only up to the last one on which a number depends. The ordinary query computes the
+        parts for all rows, also those of a branch that is not chosen.
         """
-        if text is not None:
-            if text in self.inputs.columns:
-                return
+        assert e.branch_scale is not None
+        if (text := e.branch_scale.text) is None:
+            self._nodes[is_grouped].discard(e)
+        elif text in self.inputs.columns:
+            return
+        else:
             value = ColumnConversion(text.type, (e,), operation="for_column", target="string")
             self.inputs.add(text, value, OutputColumn("", text.type))
         self.inputs.columns.pop(e, None)

@@ -24,6 +24,7 @@ from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import is_aggregate
+from aurora_mysql.sql.lower.rows.branch_reads import list_text_reads
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
@@ -206,7 +207,10 @@ def begin_stateful(
     def make_loader(node: exp.Expression, reads: OuterReads) -> PythonFunction:
         return PythonFunction(_Subquery(node, reads, plan_ctx, planner), may_wait=True, runs_query=True)
 
-    state = StatefulStatement(effects.variables, effects.has_calls, effects.is_stateful, make_loader, conditions)
+    text_reads = partial(list_text_reads, RowContext.from_plan(plan_ctx, is_final=True))
+    state = StatefulStatement(
+        effects.variables, effects.has_calls, effects.is_stateful, make_loader, text_reads, conditions
+    )
     state.stores_insert_id = effects.stores_insert_id
     return plan_ctx.track_temporary(state)
 
