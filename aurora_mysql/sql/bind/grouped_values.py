@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from sqlglot import exp
 
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name, split_name
-from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
@@ -59,8 +61,16 @@ def find_grouped(context: BindContext, node: exp.Expression, scope: Scope) -> Ex
                 if isinstance(item, exp.Expression) and _list_params(item) != _list_params(node):
                     context.pin_literals(item)
                     context.pin_literals(node)
-                return key
+                return _keep_date_string(key, node)
     return None
+
+
+def _keep_date_string(key: Expr, node: exp.Expression) -> Expr:
+    """Let an operand remain the string of a date. MySQL computes it again, but reads a whole item as plain text."""
+    value = get_written(key.args[0])
+    if not (value.is_date_string and key.keeps_value) or isinstance(node.parent, exp.Select | exp.Alias | exp.Ordered):
+        return key
+    return replace(key, is_date_string=True, may_be_time=value.may_be_time)
 
 
 def _list_params(node: exp.Expression) -> set[int | None]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from aurora_mysql.sql.bound_tree.expressions import get_written
 from aurora_mysql.sql.bound_tree.groups import Block, GroupedColumn, GroupKey, Groups, RollupFlags
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
@@ -66,7 +68,8 @@ def _get_group(lowering: Lowering, block: Block) -> GroupSql:
 
 @lowers(GroupKey, shares_operands=False)
 def _lower_key(lowering: Lowering, node: GroupKey) -> TypedSql:
-    return _get_group(lowering, node.block).values[node.number]
+    value = _get_group(lowering, node.block).values[node.number]
+    return replace(value, is_date_string=True, may_be_time=node.may_be_time) if node.is_date_string else value
 
 
 @lowers(GroupedColumn, shares_operands=False)
