@@ -145,7 +145,7 @@ def prepare_integer(value: Expr) -> Expr:
 def is_numeric_text(value: Expr) -> bool:
     """Return True if the number of a value is parsed from its characters."""
     if value.type.kind == "binary":
-        return not isinstance(value, Constant)
+        return not (isinstance(value, Constant) or value.is_literal)
     return value.type.kind == "string" and not get_members(value.type)
 
 
