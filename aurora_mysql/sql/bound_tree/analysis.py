@@ -48,7 +48,9 @@ def is_same_value(a: Expr, c: Expr) -> bool:
         return (are_fixed or indexes[0] == indexes[1]) and (a.value, a.written) == (c.value, c.written)
     if type(a) is not type(c) or len(a.args) != len(c.args):
         return False
-    if (pairs := pair_operands(a, c)) is None or not all(is_same_value(*pair) for pair in pairs):
+    # The nodes of PostgreSQL's queries are all implicit.
+    pairs = pair_operands(a, c) if a.operation else list(zip(a.args, c.args, strict=True))
+    if pairs is None or not all(is_same_value(*pair) for pair in pairs):
         return False
     kind: type = type(a)
     return all(_is_same_field(getattr(a, name), getattr(c, name)) for name in _list_compared_fields(kind))
