@@ -22,6 +22,9 @@ def push_conditions(
     for condition in conditions:
         if isinstance(condition, Comparison | InList | PrefixMatch):
             column, *others = (resolve(operand, merged) for operand in condition.args)
+            if isinstance(condition, PrefixMatch):
+                # The pattern is not converted yet, and the outermost node decides its text and its bytes.
+                others[0] = condition.args[1]
             if isinstance(column, ColumnRef) and column.source is source and not dependencies.find_all(others):
                 query = _push(query, column.position, replace(condition, args=(column, *others)))
     return query
