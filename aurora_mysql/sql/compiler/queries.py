@@ -158,8 +158,8 @@ def _compile_arguments(queries: StatementBinder, arguments: Sequence[Expr]) -> C
     return CompiledQuery(duckdb=_lower_or_defer(queries, query, program, optimistic=False), program=program)
 
 
-def _make_row_context(queries: StatementBinder) -> RowContext:
-    return RowContext.from_plan(queries.context.plan_ctx, node_count=queries.context.node_count)
+def _make_row_context(queries: StatementBinder, *, is_final: bool = False) -> RowContext:
+    return RowContext.from_plan(queries.context.plan_ctx, is_final=is_final, node_count=queries.context.node_count)
 
 
 def _try_lower_to_rows(
@@ -173,8 +173,9 @@ def _try_lower_to_rows(
         form = None if context.calls else state.input_select
     if has_calls or form is None or context.has_assignment or not plan_ctx.uses_row_store or plan_ctx.single_use:
         return None
+    row_context = _make_row_context(queries, is_final=isinstance(form, InputSelect))
     try:
-        program = compile_query(form, queries.planner, len(plan_ctx.params), _make_row_context(queries), locks=locks)
+        program = compile_query(form, queries.planner, len(plan_ctx.params), row_context, locks=locks)
     except NeedsDuckDB:
         return None
     # The core would repeat a pass over the tables without undoing its effects.

@@ -506,11 +506,14 @@ def is_primitive(expr: Expr) -> bool:
 
 
 def _find_failing_node(expansion: Expr) -> Expr | None:
-    """Return the node of an expansion that needs the fallback. An operand has its own, and an effect can't have one."""
+    """Return the node of an expansion that needs the fallback. An operand has its own, and an effect can't have one.
+
+    A constant can't fail. Its fallback would evaluate the operands that a function such as COLLATION() ignores.
+    """
     while expansion.keeps_value and not expansion.operation:
         expansion = expansion.args[0]
     has_effect = isinstance(expansion, PythonCall) and (expansion.is_stateful or expansion.function.may_wait)
-    return None if expansion.operation or has_effect or isinstance(expansion, DuckDBCall) else expansion
+    return None if expansion.operation or has_effect or isinstance(expansion, DuckDBCall | Constant) else expansion
 
 
 _Handler = Callable[[ExpressionCompiler, Any], Register]
