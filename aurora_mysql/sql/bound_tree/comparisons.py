@@ -9,7 +9,7 @@ from typing import NamedTuple
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bound_tree.calls import RoundedVariable
 from aurora_mysql.sql.bound_tree.conversions import Conversion, LiteralConversion, make_bytes, make_double, make_number
-from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, share
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, find_passed_value, share, strip_labels
 from aurora_mysql.sql.bound_tree.predicates import (
     And,
     BinaryTest,
@@ -131,8 +131,9 @@ class Comparer(NamedTuple):
         if kind == "wide" and t.textual and not other.is_literal:
             return make_double(e)
         if e.type.numeric:
-            is_rounded = not t.integral and isinstance(e, RoundedVariable)
-            return Conversion(e.args[0].type, (e,), target="unrounded") if is_rounded else e
+            if not t.integral and isinstance(variable := strip_labels(find_passed_value(e)), RoundedVariable):
+                return Conversion(variable.args[0].type, (e,), target="unrounded")
+            return e
         is_key = is_exact_key_search(operator, e, other)
         return Conversion(_PARSED_NUMBER, (e,), target="exact_key") if is_key else make_number(e)
 

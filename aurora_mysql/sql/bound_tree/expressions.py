@@ -187,6 +187,13 @@ def strip_labels(e: Expr) -> Expr:
     return e
 
 
+def find_passed_value(e: Expr) -> Expr:
+    """Return the expression that `e` stands for, if it is NAME_CONST or a repeated item of GROUP BY."""
+    while e.operation == "name_const" or (e.operation == "group_key" and e.keeps_value):
+        e = e.args[-1]
+    return e
+
+
 def find_stored_instant(e: Expr) -> Expr | None:
     """Return the time in UTC from which `e` was converted. A local time may stand for two instants."""
     e = strip_labels(e)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from aurora_mysql.sql.bound_tree.calls import BoundStoredCall, Invocation
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, ColumnRef, Expr, Unsupported
@@ -39,10 +39,14 @@ _DUCKDB_NODES = frozenset((Unsupported, ListCase, ListIn, ListValues, MixedIn, R
 
 
 class Dependencies:
-    """Remembers the inputs of the nodes of one statement. The `replaced` nodes are read from columns instead."""
+    """Remembers the inputs of the nodes of one statement. The `replaced` nodes are read from columns instead.
 
-    def __init__(self, replaced: Mapping[Expr, ColumnRef] | None = None) -> None:
+    Only DuckDB computes the `opaque` queries, so they count as volatile and no index is searched for their values.
+    """
+
+    def __init__(self, replaced: Mapping[Expr, ColumnRef] | None = None, *, opaque: Collection[Query] = ()) -> None:
         self.replaced = replaced or {}
+        self._opaque = opaque
         #: The subqueries that count as constants although they have effects, and so must run only once.
         self.run_once: set[Query] = set()
         self._known: dict[Expr | Query, Inputs] = {}
@@ -80,7 +84,8 @@ class Dependencies:
         while pending:
             part = pending.pop()
             is_builtin = isinstance(part, Invocation) and is_volatile(part) and not isinstance(part, BoundStoredCall)
-            if is_builtin or (isinstance(part, Expr) and _is_opaque(part)) or STATE in self.find(part):
+            is_opaque = _is_opaque(part) if isinstance(part, Expr) else part in self._opaque
+            if is_builtin or is_opaque or STATE in self.find(part):
                 return True
             parts = {one for one in list_parts(part) if one not in seen and VOLATILE in self.find(one)}
             pending += parts
@@ -116,6 +121,8 @@ class Dependencies:
 
     def _of_query(self, query: Query) -> Inputs:
         inputs = self.find_all(list_parts(query))
+        if query in self._opaque:
+            inputs |= {VOLATILE}
         if isinstance(query, Recursion):
             return frozenset(one for one in inputs if one[0] not in query.rows)
         if not isinstance(query, Select):

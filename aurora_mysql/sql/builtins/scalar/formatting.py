@@ -15,7 +15,7 @@ from aurora_mysql.sql.bound_tree.conversions import (
     make_stored_text,
     make_text,
 )
-from aurora_mysql.sql.bound_tree.expressions import Expr, make_constant, share
+from aurora_mysql.sql.bound_tree.expressions import Expr, find_passed_value, make_constant, share
 from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
 from aurora_mysql.sql.bound_tree.predicates import is_null
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -76,6 +76,8 @@ def _is_bits(e: Expr) -> bool:
 
 def _make_numeral(e: Expr) -> Expr:
     """Return the text of a value. A BIT value or a hexadecimal literal gives its decimal digits."""
+    if (literal := find_passed_value(e)).is_hex_number:
+        e = literal
     return make_text(make_plain_number(e) if _is_bits(e) else e)
 
 

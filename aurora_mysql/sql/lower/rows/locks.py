@@ -23,7 +23,7 @@ from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query, make_compiler
 from aurora_mysql.sql.lower.rows.searches import compile_search
 from aurora_mysql.sql.plan.candidates import add_alternatives
-from aurora_mysql.sql.plan.dependencies import list_parts
+from aurora_mysql.sql.plan.dependencies import Dependencies, list_parts
 from aurora_mysql.sql.plan.joins import AccessPlanner, Loops
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.searches import Search
@@ -62,12 +62,21 @@ class LockPlan:
     @cached_property
     def ranges(self) -> tuple[RowProgram | None, list[TableSource]]:
         """The program that locks all rows in the searched ranges, and the tables that must be locked whole instead."""
-        compiler = _RangeCompiler(self)
-        try:
-            compiler.emit([self.query])
-            return compiler.code.finish(), [source for source in self.locks if source not in compiler.searched]
-        except (NeedsDuckDB, RecursionError):
-            return None, list(self.locks)
+        opaque: set[Query] = set()
+        program, whole = None, list(self.locks)
+        while True:
+            compiler = _RangeCompiler(self, opaque)
+            try:
+                compiler.emit([self.query])
+                others = [source for source in self.locks if source not in compiler.searched]
+                if not opaque or set(others) < set(whole):
+                    program, whole = compiler.code.finish(), others
+            except (NeedsDuckDB, RecursionError):
+                return program, whole
+            if compiler.failed_queries <= opaque:
+                return program, whole
+            # If only DuckDB can compute a searched subquery, the other conditions may still restrict its table.
+            opaque = opaque | compiler.failed_queries
 
 
 def _list_tables(query: Query) -> set[Source]:
@@ -99,14 +108,16 @@ class _RangeCompiler:
 
     Attributes:
         searched: the tables whose ranges the program locks wherever the query reads them.
+        failed_queries: the subqueries of the searches that could not be compiled.
     """
 
-    def __init__(self, plan: LockPlan) -> None:
+    def __init__(self, plan: LockPlan, opaque: set[Query]) -> None:
         self.code = Assembler(plan.parameter_count, plan.context.zone)
-        self._compiler = make_compiler(self.code, AccessPlanner(), plan.context)
+        self._compiler = make_compiler(self.code, AccessPlanner(Dependencies(opaque=opaque)), plan.context)
         self._compiler.locks, self._compiler.keeps_order = plan.locks, False
         self._done: set[TableSource] = set()
         self._failed: set[TableSource] = set()
+        self.failed_queries: set[Query] = set()
 
     @property
     def searched(self) -> set[TableSource]:
@@ -193,6 +204,7 @@ class _RangeCompiler:
         except NeedsDuckDB:
             compiler.columns, compiler.known, compiler.merged, compiler.is_repeated = saved
             self.code.truncate(length)
+            self.failed_queries.update(_list_queries(read.list_values()))
             return None
 
 

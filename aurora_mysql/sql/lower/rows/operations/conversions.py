@@ -17,7 +17,16 @@ from aurora_mysql.core.programs import opcodes
 from aurora_mysql.core.programs.opcodes import Opcode, Rounding
 from aurora_mysql.sql.bound_tree.calls import Cast, PythonCall, RoundedVariable
 from aurora_mysql.sql.bound_tree.conversions import needs_cast
-from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Let, Relabel, make_constant, relabel, strip_labels
+from aurora_mysql.sql.bound_tree.expressions import (
+    Constant,
+    Expr,
+    Let,
+    Relabel,
+    find_passed_value,
+    make_constant,
+    relabel,
+    strip_labels,
+)
 from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
@@ -97,8 +106,8 @@ def to_number(value: Expr) -> Expr:
             opcodes.Convert.digits(t.scale),
             fallback=zero_fallbacks.make_number_fallback(t.scale),
         )
-    if value.is_hex_number:
-        return Constant(types.UINT, value=int.from_bytes(value.value))
+    if (literal := find_passed_value(value)).is_hex_number:
+        return Constant(types.UINT, value=int.from_bytes(literal.value))
     if members := get_members(t):
         if t.declared is not None and t.declared.name == "set":
             return PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
@@ -145,7 +154,7 @@ def prepare_integer(value: Expr) -> Expr:
 def is_numeric_text(value: Expr) -> bool:
     """Return True if the number of a value is parsed from its characters."""
     if value.type.kind == "binary":
-        return not (isinstance(value, Constant) or value.is_literal)
+        return not (isinstance(find_passed_value(value), Constant) or value.is_literal)
     return value.type.kind == "string" and not get_members(value.type)
 
 
@@ -365,7 +374,7 @@ def conform(value: Expr, t: SqlType) -> Expr:
 
 def to_unrounded(value: Expr) -> Expr:
     """Return `value` for an operation that is not on integers, and so sees all digits that a variable has gained."""
-    inner = strip_labels(value)
+    inner = strip_labels(find_passed_value(value))
     return inner.args[0] if isinstance(inner, RoundedVariable) else value
 
 
