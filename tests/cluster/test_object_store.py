@@ -14,6 +14,13 @@ from tests.support.object_store import object_store
 pytestmark = pytest.mark.cluster
 
 
+def test_each_test_server_starts_with_an_empty_bucket() -> None:
+    for _ in range(2):
+        with object_store() as objects:
+            assert not objects.names("one")
+            objects.overwrite("one", "owner", b"{}")
+
+
 def test_chunks_live_in_an_object_store(tmp_path: Path) -> None:
     with object_store() as objects:
         url = objects.medium("one").url

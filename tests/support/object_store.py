@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Any
 from unittest import mock
 
 import boto3
@@ -47,14 +48,19 @@ class ObjectStore:
 
 @contextmanager
 def object_store() -> Iterator[ObjectStore]:
-    """Run the server, with its credentials set in the environment."""
+    """Run the server with an empty bucket, and with its credentials set in the environment."""
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     server = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)
     server.start()
     host, port = server.get_host_and_port()
     store = ObjectStore(server, f"http://{host}:{port}")
     try:
-        store._client().create_bucket(Bucket=BUCKET)  # type: ignore[attr-defined]
+        client: Any = store._client()
+        client.create_bucket(Bucket=BUCKET)
+        # All of moto's servers in a process share their objects, so the bucket may have those of an earlier test.
+        for page in client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET):
+            if keys := [{"Key": item["Key"]} for item in page.get("Contents", ())]:
+                client.delete_objects(Bucket=BUCKET, Delete={"Objects": keys})
         with mock.patch.dict(os.environ, CREDENTIALS):
             yield store
     finally:
