@@ -14,7 +14,7 @@ from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.replication.source import store
 from aurora_mysql.replication.source.service import BinlogService
-from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.executor import executor
 from aurora_mysql.sql.lower.rows.attempt import Attempt
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_server import Client, use_core_at_once, wait_until_applied
@@ -173,7 +173,7 @@ def test_alter_table_keeps_a_commit_just_before_its_lock(accounts, change):
 def test_a_procedure_starts_with_the_counters_of_all_acknowledged_commits(accounts):
     accounts.run("CREATE PROCEDURE p() BEGIN END")
     accounts.enter_core()
-    accounts.transfer_before(Executor, "_call")
+    accounts.transfer_before(executor, "track_call")
     accounts.run("CALL p()")
     assert accounts.engine.collector.lsn == accounts.engine.collector.installer.visible_lsn
 
