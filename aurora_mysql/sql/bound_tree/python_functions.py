@@ -30,7 +30,7 @@ class Run(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PythonFunction:
-    """What the row executor asks Python for. `call` takes a `Run` and the arguments, and is awaited if `may_wait`."""
+    """The row executor calls this function with a `Run` and the arguments, and awaits it if it `may_wait`."""
 
     call: Callable[..., Any]
     may_wait: bool = False

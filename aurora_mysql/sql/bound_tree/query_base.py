@@ -63,7 +63,7 @@ class Query:
     ctes: Sequence[tuple[CteKey, Query]] = ()
     limit: Expr | None = None
     offset: Expr | None = None
-    #: With SQL_CALC_FOUND_ROWS, the query goes on after its LIMIT.
+    #: With SQL_CALC_FOUND_ROWS, the query also counts the rows after its LIMIT.
     counts_all_rows: bool = False
     #: The order of the rows can matter, other than to a query that reads this one in FROM.
     keeps_order: bool = False

@@ -172,7 +172,7 @@ class Runner:
     ) -> Awaitable[Result]:
         """Start to run a plan. A schema change needs `sql` for the binary log.
 
-        This is no coroutine, because each frame that waits reduces the depth to which stored functions can nest.
+        This method is not a coroutine, because each waiting frame reduces how deeply stored functions can nest.
         """
         if request.tx is not None:
             return run_nested_plan(ctx, request.tx, cached.plan, params)

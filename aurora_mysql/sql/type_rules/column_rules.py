@@ -1,4 +1,4 @@
-"""What a function or an operator declares about the result column that it computes."""
+"""A function or an operator declares these properties of its result column."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def index_lengths(groups: dict[int, str]) -> dict[str, int]:
 
 @dataclass(frozen=True, slots=True)
 class Arguments:
-    """What a `LengthRule` knows about the arguments of a call."""
+    """A `LengthRule` reads these facts about the arguments of a call."""
 
     types: Sequence[SqlType]
     #: The maximum length of each argument in characters, or in bytes if the result is a binary string.
