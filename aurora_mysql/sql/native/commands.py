@@ -28,11 +28,11 @@ from aurora_mysql.sql.native.command_output import describe_output
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.variable_references import referenced_names
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.routines.call import enter_procedure, resolve_call
+from aurora_mysql.sql.routines.call import resolve_call
 from aurora_mysql.sql.routines.compiled import CompiledProgram, Link, build_links, get_runner
 from aurora_mysql.sql.routines.function import link_function
 from aurora_mysql.sql.routines.local_expressions import try_parse_local
-from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.routines.program import enter_routine, routine_program
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.admin.set_statement import SetPlan
@@ -145,7 +145,7 @@ def build_call(
 
 
 def look_up_procedure(routine: Routine, services: InstanceServices, ctx: SessionContext) -> CompiledProgram:
-    with enter_procedure(routine, ctx, services.engine.catalog):
+    with enter_routine(routine, ctx, services.engine.catalog):
         return get_runner(services).programs.find(ctx, routine_program(routine))
 
 

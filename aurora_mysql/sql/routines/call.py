@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager
 from typing import NamedTuple
 
 from aurora_mysql.catalog.accounts import routine_level
@@ -15,8 +14,9 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, req
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.grammar.statements import check_tokens
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.parse.variable_references import unquote
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.routines.program import program_context, routine_program
+from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
 
 #: The tokens of recent valid calls, with the kinds of their literals. Checking takes longer than most procedures.
@@ -43,19 +43,15 @@ def procedure_name(statement: Statement, database: str) -> tuple[str, str]:
     tokens = statement.tokens
     if len(tokens) < 2:
         raise mysql_error(ER.PARSE_ERROR, "", 1)
-    name = _unquote(tokens[1])
+    name = unquote(tokens[1])
     if len(tokens) > 3 and tokens[2] == ".":
-        return name, _unquote(tokens[3])
+        return name, unquote(tokens[3])
     return database, name
 
 
 def is_stored_call(statement: Statement, database: str) -> bool:
     """Return True for a CALL of a stored procedure rather than a built-in one. Raises 1064."""
     return statement.type == "CALL" and procedure_name(statement, database)[0].lower() != "mysql"
-
-
-def _unquote(token: str) -> str:
-    return token[1:-1].replace("``", "`") if token.startswith("`") else token
 
 
 def _argument_ranges(statement: Statement) -> list[range]:
@@ -119,8 +115,3 @@ def _read_argument(statement: Statement, span: range) -> Argument:
     source, is_single = " ".join(statement.tokens[span.start : span.stop]), len(span) == 1
     is_literal = is_single and kind in ("s", "i", "d", "f")
     return Argument(source, span, is_single and span.start in statement.bound_positions, value if is_literal else None)
-
-
-def enter_procedure(routine: Routine, ctx: SessionContext, catalog: Catalog) -> AbstractContextManager[None]:
-    key = "PROCEDURE", routine.database, routine.name
-    return program_context(ctx, catalog, key, routine.creation, as_definer=routine.security == "DEFINER")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime as dt
 import json
 from collections.abc import AsyncGenerator, Callable, Hashable, Sequence
 from dataclasses import dataclass, field
@@ -15,14 +14,11 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.services import InstanceServices, RunInner
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.routines.program import Program
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.variables import Variables
-
-_EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
 
 #: Only Python runs a "python" step, and a "result" step has rows for the client. A "read" or a "write" may need a
 #: transaction of its own.
@@ -98,12 +94,6 @@ class ProgramRunner(RunInner, Protocol):
 
 def get_runner(services: InstanceServices) -> ProgramRunner:
     return cast(ProgramRunner, services.run_inner)
-
-
-def read_shared_clock_us(ctx: SessionContext) -> int | None:
-    """Return the time that all steps must use, or None if each statement has its own."""
-    is_fixed = ctx.statement.start_time is not None or ctx.variables.get("timestamp")
-    return (statement_time(ctx) - _EPOCH) // _MICROSECOND if is_fixed else None
 
 
 def build_links(links: Sequence[Link]) -> _native.Links:

@@ -52,9 +52,9 @@ async def build_signal(node: Signal, variables: Variables) -> RaisedCondition:
     current = _get_handled(variables)
     if node.resignal and current is None:
         raise mysql_error(ER.RESIGNAL_WITHOUT_ACTIVE_HANDLER)
-    if node.condition is not None:
-        errno, kind = _UNHANDLED.get(node.condition.value[:2], (ER.SIGNAL_EXCEPTION, "exception"))
-        current = RaisedCondition("Error", errno, node.condition.value, f"Unhandled user-defined {kind} condition")
+    if node.sqlstate:
+        errno, kind = _UNHANDLED.get(node.sqlstate[:2], (ER.SIGNAL_EXCEPTION, "exception"))
+        current = RaisedCondition("Error", errno, node.sqlstate, f"Unhandled user-defined {kind} condition")
     assert current is not None
     for name, source in node.items.items():
         value = await variables.evaluate(source)

@@ -78,10 +78,9 @@ def split_into(statement: Statement, resolve_local: Callable[[str], str]) -> tup
             name = tokens[end].strip("`").lower()
             targets.append(name if name.startswith("@") else resolve_local(name))
             end += 1
-            if end < len(tokens) and tokens[end] == ",":
-                end += 1
-                continue
-            break
+            if tokens[end : end + 1] != [","]:
+                break
+            end += 1
         remaining = [i for i in range(len(tokens)) if not index <= i < end]
         literals = {new: statement.literals[old] for new, old in enumerate(remaining) if old in statement.literals}
         texts = [tokens[i] for i in remaining]

@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import AbstractContextManager
 from decimal import Decimal
-from typing import TYPE_CHECKING
 
 from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.compiled import Link, get_runner
 from aurora_mysql.sql.routines.invocation import Invocation
-from aurora_mysql.sql.routines.program import program_context, routine_program, within_statement
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.routines.program import enter_routine, routine_program, within_statement
 
 
 async def evaluate(
@@ -44,7 +40,7 @@ async def evaluate(
     with within_statement(ctx):
         for variable, argument in zip(program.flow.variables, arguments, strict=False):
             invocation.store(variable, argument)
-        with _enter(routine, services, ctx, busy):
+        with enter_routine(routine, ctx, services.engine.catalog, busy):
             async for _ in invocation.run():
                 raise mysql_error(ER.SP_NO_RETSET, "function")
             if not invocation.has_result:
@@ -54,16 +50,9 @@ async def evaluate(
 
 def link_function(site: FunctionSite, ctx: SessionContext) -> Link:
     """Return a statement's function for the core. Raises the MySQLError that keeps it from running."""
-    with _enter(site.routine, site.services, ctx, site.busy_tables):
+    with enter_routine(site.routine, ctx, site.services.engine.catalog, site.busy_tables):
         program = get_runner(site.services).programs.find(ctx, routine_program(site.routine))
     return Link({"Call": site.name}, site.documents, program)
-
-
-def _enter(
-    routine: Routine, services: InstanceServices, ctx: SessionContext, busy: Sequence[tuple[str, str]]
-) -> AbstractContextManager[None]:
-    key, as_definer = ("FUNCTION", routine.database, routine.name), routine.security == "DEFINER"
-    return program_context(ctx, services.engine.catalog, key, routine.creation, as_definer=as_definer, busy=busy)
 
 
 def _encode_result(result: Value) -> Value:

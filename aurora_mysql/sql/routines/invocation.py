@@ -21,12 +21,22 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, OutParameters, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.routines import conditions
-from aurora_mysql.sql.routines.call import enter_procedure, is_stored_call, resolve_call
+from aurora_mysql.sql.routines.call import is_stored_call, resolve_call
 from aurora_mysql.sql.routines.compiled import CompiledProgram, ProgramRunner, StepKind
 from aurora_mysql.sql.routines.embedded_sql import shows_diagnostics
-from aurora_mysql.sql.routines.flow import CursorUse, Declare, Fail, Task, Test
-from aurora_mysql.sql.routines.nodes import Assign, Diagnostics, Return, Signal, Sql
-from aurora_mysql.sql.routines.program import Program, routine_program
+from aurora_mysql.sql.routines.nodes import (
+    Assign,
+    CursorUse,
+    Declare,
+    Diagnostics,
+    Fail,
+    Return,
+    Signal,
+    Sql,
+    Task,
+    Test,
+)
+from aurora_mysql.sql.routines.program import Program, enter_routine, routine_program
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.value_rules import (
     check_selected_values,
@@ -269,23 +279,23 @@ class Invocation(Variables):
 
     async def _use_cursor(self, use: CursorUse) -> None:
         columns = self.frame.get_cursor_columns(use.number)
-        if (use.step.action == "OPEN") != (columns is None):
+        if (use.action == "OPEN") != (columns is None):
             raise mysql_error(ER.SP_CURSOR_NOT_OPEN if columns is None else ER.SP_CURSOR_ALREADY_OPEN)
         if columns is None:
             await self._open_cursor(use)
         elif (row := self.frame.fetch(use.number)) is None:
             raise mysql_error(ER.SP_FETCH_NO_DATA)
-        elif len(row) != len(use.step.into):
+        elif len(row) != len(use.into):
             raise mysql_error(ER.SP_WRONG_NO_OF_FETCH_ARGS)
         else:
-            self.assign_row(use.step.into, row, columns)
+            self.assign_row(use.into, row, columns)
 
     async def _open_cursor(self, use: CursorUse) -> None:
         result = await self.runner(self.ctx, self.bind(use.query), self.tx)
         assert isinstance(result, ResultSet)
         rows, time_slice = await fetch_rows(result, _MAX_CURSOR_ROWS + 1), TimeSlice(self.ctx)
         if len(rows) > _MAX_CURSOR_ROWS:
-            raise mysql_error(ER.RECORD_FILE_FULL, f"cursor {use.step.name}")
+            raise mysql_error(ER.RECORD_FILE_FULL, f"cursor {use.name}")
         self._cursor_types[use.number] = tuple(map(_describe_type, result.columns))
         count = _CURSOR_VALUES_PER_SLICE // len(result.columns) + 1
         for start in range(0, len(rows) + 1, count):
@@ -319,7 +329,7 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
         if parameter.mode != "OUT":
             value = await caller.evaluate(argument.source, variable.type) if argument.value is None else argument.value
             callee.store(variable, value, variable.number + 1)
-    with enter_procedure(routine, ctx, catalog):
+    with enter_routine(routine, ctx, catalog):
         async with aclosing(callee.run()) as results:
             async for result in results:
                 if caller.tx is not None:

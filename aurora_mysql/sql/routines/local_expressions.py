@@ -20,8 +20,8 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.program_variables import with_own_collation
 from aurora_mysql.util.memoize import bounded_cache
 
-#: (source, ANSI_QUOTES, session settings, ids of the operand and target types).
-_Key = tuple[str, bool, SessionSettings, tuple[int, ...]]
+#: (source, session settings, ids of the operand and target types).
+_Key = tuple[str, SessionSettings, tuple[int, ...]]
 _CACHE_SIZE = 4096
 _INTEGER, _TEXT = ColumnType("bigint"), ColumnType("longtext")
 #: Each entry holds its types so that their ids, which are part of the key, cannot be reused.
@@ -49,12 +49,7 @@ def _list_user_variables(source: str) -> tuple[tuple[str, int, int], ...]:
 
 
 def try_compile_local(
-    source: str,
-    ansi_quotes: bool,
-    types: Sequence[ColumnType | None],
-    ctx: SessionContext,
-    run_inner: RunInner,
-    target: ColumnType | None = None,
+    source: str, types: Sequence[ColumnType | None], ctx: SessionContext, run_inner: RunInner, target: ColumnType | None
 ) -> RowFunction | None:
     """Compile an expression into a function of the values of :func:`referenced_names`.
 
@@ -62,12 +57,12 @@ def try_compile_local(
     values. `types` has the type of each name, or None for a name without a value. `target` is the type of the result's
     destination.
     """
-    key = (source, ansi_quotes, ctx.settings, tuple(map(id, (*types, target))))
+    key = (source, ctx.settings, tuple(map(id, (*types, target))))
     entry = _compiled.get(key)
     if entry is None:
         if len(_compiled) >= _CACHE_SIZE:
             _compiled.clear()
-        parsed = try_parse_local(source, ansi_quotes, types, target)
+        parsed = try_parse_local(source, ctx.settings.ansi_quotes, types, target)
         entry = _compiled[key] = (run_inner.compile_function(*parsed, ctx) if parsed else None, (*types, target))
     return entry[0]
 

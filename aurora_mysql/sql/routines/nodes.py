@@ -1,12 +1,12 @@
-"""The syntax tree of a stored program's body."""
+"""The parameters and variables of a stored program, and the tasks that its instructions perform."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.core.programs.routines import ConditionClass
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
 
@@ -19,76 +19,30 @@ class Parameter:
     mode: str = "IN"
 
 
-@dataclass(slots=True)
-class Condition:
-    """A condition that a handler catches or SIGNAL raises.
+class Local(NamedTuple):
+    """A parameter or a local variable, with its number in the frame."""
 
-    `kind` is errno or sqlstate (with a `value`), or one of the classes SQLWARNING, NOT FOUND and SQLEXCEPTION.
-    """
-
-    kind: Literal["errno", "sqlstate"] | ConditionClass
-    value: str = ""
-
-
-@dataclass(slots=True)
-class VariableDeclaration:
-    names: list[str]
-    type: ColumnType
-    default: str = "NULL"
-
-
-@dataclass(slots=True)
-class Cursor:
+    number: int
     name: str
-    query: Statement
+    type: ColumnType
 
 
-@dataclass(slots=True)
-class Handler:
-    """A condition handler. `exits` is True for EXIT and False for CONTINUE."""
-
-    exits: bool
-    conditions: list[Condition]
-    body: Node
+class Declare(NamedTuple):
+    variables: Sequence[Local]
+    default: str
+    #: The value chooses a branch, so strict mode treats it as a condition.
+    is_condition: bool = False
 
 
-@dataclass(slots=True)
-class Block:
-    body: list[Node]
-    label: str = ""
-    variables: list[VariableDeclaration] = field(default_factory=list)
-    cursors: list[Cursor] = field(default_factory=list)
-    handlers: list[Handler] = field(default_factory=list)
+class Test(NamedTuple):
+    """The condition of a branch or a loop. A simple CASE compares it with its `operand`."""
+
+    condition: str
+    operand: str | None = None
 
 
-@dataclass(slots=True)
-class Case:
-    """A CASE or IF statement. `branches` holds (condition SQL, body) pairs, and only a simple CASE has an `operand`.
-
-    `otherwise` is the ELSE body. Without ELSE, it is empty for IF and None for CASE, which then fails.
-    """
-
-    operand: str | None
-    branches: list[tuple[str, list[Node]]]
-    otherwise: list[Node] | None
-
-
-@dataclass(slots=True)
-class Loop:
-    """A loop. `kind` is LOOP, WHILE (runs while `condition` is true) or REPEAT (runs until it is true)."""
-
-    kind: str
-    body: list[Node]
-    condition: str = ""
-    label: str = ""
-
-
-@dataclass(slots=True)
-class Jump:
-    """A LEAVE or ITERATE statement."""
-
-    leave: bool
-    label: str
+class Fail(NamedTuple):
+    errno: int
 
 
 @dataclass(slots=True)
@@ -105,23 +59,24 @@ class Assign:
     row: str = ""
 
 
-@dataclass(slots=True)
-class CursorStep:
-    """An OPEN, FETCH or CLOSE statement. `into` lists the targets of FETCH."""
+class CursorUse(NamedTuple):
+    """An OPEN, FETCH or CLOSE statement, with its cursor's number and query. `into` lists the targets of FETCH."""
 
     action: str
     name: str
-    into: list[str] = field(default_factory=list)
+    number: int
+    query: Statement
+    into: Sequence[str] = ()
 
 
 @dataclass(slots=True)
 class Signal:
     """A SIGNAL or RESIGNAL statement.
 
-    `condition` is None when RESIGNAL re-raises the current condition. `items` maps upper-case item names to SQL text.
+    `sqlstate` is '' when RESIGNAL re-raises the current condition. `items` maps upper-case item names to SQL text.
     """
 
-    condition: Condition | None
+    sqlstate: str
     items: dict[str, str]
     resignal: bool = False
 
@@ -142,4 +97,5 @@ class Sql:
     into: list[str] = field(default_factory=list)
 
 
-Node = Block | Case | Loop | Jump | Return | Assign | CursorStep | Signal | Diagnostics | Sql
+#: The work of an instruction. An instruction without a task never needs Python.
+Task = Declare | Test | Fail | CursorUse | Assign | Return | Signal | Diagnostics | Sql

@@ -1,9 +1,12 @@
-"""Parse the source text of a stored program into a syntax tree."""
+"""Parse the source text of a stored program, and compile it in the same pass."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import NamedTuple
 
+from aurora_mysql.core.programs.routines import Label, Pattern
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.grammar.statements import check_expression, check_setting, check_text
 from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
@@ -21,28 +24,22 @@ from aurora_mysql.sql.routines.embedded_sql import (
     split_into,
 )
 from aurora_mysql.sql.routines.expression_reader import ExpressionReader
-from aurora_mysql.sql.routines.nodes import (
-    Assign,
-    Block,
-    Case,
-    Condition,
-    Cursor,
-    CursorStep,
-    Diagnostics,
-    Handler,
-    Jump,
-    Loop,
-    Node,
-    Return,
-    Signal,
-    Sql,
-    VariableDeclaration,
-)
+from aurora_mysql.sql.routines.flow import Block, Code, Flow, Names
+from aurora_mysql.sql.routines.nodes import Assign, CursorUse, Diagnostics, Parameter, Return, Signal, Sql, Task, Test
 
 _CONDITION_ITEMS = {
     "CLASS_ORIGIN", "SUBCLASS_ORIGIN", "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "CATALOG_NAME",
     "SCHEMA_NAME", "TABLE_NAME", "COLUMN_NAME", "CURSOR_NAME", "MESSAGE_TEXT", "MYSQL_ERRNO",
 }  # fmt: skip
+
+
+class _Target(NamedTuple):
+    """A loop or a block, with the positions at which ITERATE and LEAVE continue."""
+
+    label: str
+    is_loop: bool
+    start: Label
+    end: Label
 
 
 class BodyParser:
@@ -57,7 +54,7 @@ class BodyParser:
         self,
         source: str,
         kind: str,
-        parameters: list[str],
+        parameters: Sequence[Parameter],
         *,
         collation: str | None = None,
         ansi_quotes: bool = False,
@@ -68,70 +65,72 @@ class BodyParser:
         self._collation = collation
         self._ansi = ansi_quotes
         self.cur = make_program_cursor(source, is_new=is_new, ansi_quotes=ansi_quotes)
-        self._labels: list[tuple[str, bool]] = []
-        #: A handler may reuse the labels before this index, which are outside it.
-        self._first_label = 0
-        self._names: list[set[str]] = [set(parameters)]
-        self._cursors: list[set[str]] = []
-        self._conditions: list[dict[str, Condition]] = []
+        self._targets: list[_Target] = []
+        #: A handler may reuse the labels of the targets before this index, which are outside it.
+        self._first_target = 0
+        self._flow = Flow()
+        variables = [self._flow.add_variable(one.name, one.type) for one in parameters]
+        self._scope = Block(Names({one.name: one for one in variables}, len(variables)))
         self._expressions = ExpressionReader(self.cur)
         #: The columns of NEW and OLD that a trigger reads or assigns.
-        self.row_columns: set[Name] = set()
-        self.has_return = False
+        self._row_columns: set[Name] = set()
+        self._has_return = False
         #: The forms that run here, although MySQL refuses them.
         self.extensions: list[FormWarning] = []
 
-    def parse(self) -> Node:
-        """Parse the body, which must extend to the end of the source.
+    def compile(self, returns: Parameter | None = None) -> Flow:
+        """Compile the body, which must extend to the end of the source. A function's result follows its parameters.
 
         Raises:
             MySQLError: 1064, 1308, 1309, 1313, 1314, 1319, 1324, 1327, 1331 to 1333, 1337, 1338.
         """
-        body = self._node()
+        if returns is not None:
+            self._flow.add_variable(returns.name, returns.type)
+        code = self._node()
         self.cur.expect_end()
-        if self._kind == "FUNCTION" and not self.has_return:
+        if self._kind == "FUNCTION" and not self._has_return:
             raise mysql_error(ER.SP_NORETURN, "")
-        return body
+        self._flow.assemble(code + self._scope.emit("Halt"), sorted(self._row_columns))
+        return self._flow
+
+    def parse(self) -> Task | None:
+        """Return the task of a body that is one simple statement, such as SIGNAL."""
+        return self.compile().instructions[0].task
 
     # --- statements ------------------------------------------------------------------------------------------
 
-    def _statement_list(self, *ends: str) -> list[Node]:
+    def _statement_list(self, *ends: str) -> Code:
         """Parse semicolon-terminated statements up to one of the keywords `ends`."""
-        nodes: list[Node] = []
+        code: Code = []
         while not self.cur.peek_any(*ends):
             if self.cur.at_end:
                 raise self.cur.syntax_error()
-            nodes.append(self._node())
+            code += self._node()
             self.cur.expect_op(";")
-        return nodes
+        return code
 
-    def _node(self) -> Node:
+    def _node(self) -> Code:
         cur = self.cur
         label = self._label()
         if cur.peek_word("BEGIN") and not cur.peek_word("BEGIN", "WORK"):
             return self._block(label)
-        kind = cur.accept_any("LOOP", "WHILE", "REPEAT")
-        if kind is not None:
+        if kind := cur.accept_any("LOOP", "WHILE", "REPEAT"):
             return self._loop(kind, label)
         if label:
             raise cur.syntax_error()
-        token = cur.peek()
-        word = token.upper if token is not None and token.kind == "word" else ""
-        parsers: dict[str, Callable[[], Node]] = {
-            "IF": self._if,
-            "CASE": self._case,
-            "LEAVE": self._jump,
-            "ITERATE": self._jump,
-            "RETURN": self._return,
-            "OPEN": self._cursor_step,
-            "FETCH": self._cursor_step,
-            "CLOSE": self._cursor_step,
-            "SIGNAL": self._signal,
-            "RESIGNAL": self._signal,
-            "GET": self._diagnostics,
-            "SET": self._set,
-        }
-        return parsers.get(word, self._sql)()
+        if word := cur.accept_any("IF", "CASE"):
+            return self._conditional(word)
+        if word := cur.accept_any("LEAVE", "ITERATE"):
+            return self._jump(word)
+        if word := cur.accept_any("OPEN", "FETCH", "CLOSE"):
+            return self._cursor_step(word)
+        if word := cur.accept_any("SIGNAL", "RESIGNAL"):
+            return self._scope.emit("Run", self._signal(resignal=word == "RESIGNAL"))
+        if cur.accept_word("RETURN"):
+            return self._scope.emit("Return", self._return())
+        if cur.accept_word("SET"):
+            return self._set()
+        return self._scope.emit("Run", self._diagnostics() if cur.accept_word("GET") else self._sql())
 
     def _label(self) -> str:
         token, following = self.cur.peek(), self.cur.peek(1)
@@ -139,7 +138,7 @@ class BodyParser:
             return ""
         name = self.cur.expect_ident().lower()
         self.cur.expect_op(":")
-        if any(name == enclosing for enclosing, _ in self._labels[self._first_label :]):
+        if any(name == target.label for target in self._targets[self._first_target :]):
             raise mysql_error(ER.SP_LABEL_REDEFINE, name)
         return name
 
@@ -150,267 +149,256 @@ class BodyParser:
             if str(token.value).lower() != label:
                 raise mysql_error(ER.SP_LABEL_MISMATCH, token.value)
 
-    def _block(self, label: str) -> Block:
+    def _block(self, label: str) -> Code:
         cur = self.cur
         cur.expect_word("BEGIN")
         if cur.accept_word("NOT"):
             cur.expect_word("ATOMIC")
-        block = Block([], label)
-        self._labels.append((label, False))
-        self._names.append(set())
-        self._cursors.append(set())
-        self._conditions.append({})
+        outer = self._scope
+        self._scope = Block(outer.names, outer.conditions.new_child(), outer.cursors.new_child(), outer.scope)
+        end = Label()
+        self._targets.append(_Target(label, False, end, end))
+        defaults: Code = []
+        handlers: Code = []
         while cur.accept_word("DECLARE"):
-            self._declare(block)
+            if cur.peek_word("EXIT", "HANDLER") or cur.peek_word("CONTINUE", "HANDLER"):
+                handlers += self._handler(end)
+            else:
+                defaults += self._declare()
             cur.expect_op(";")
-        block.body = self._statement_list("END")
+        code = self._flow.compile_declarations(self._scope, defaults, handlers)
+        code += self._statement_list("END")
         cur.expect_word("END")
         self._end_label(label)
-        self._labels.pop()
-        self._names.pop()
-        self._cursors.pop()
-        self._conditions.pop()
-        return block
+        self._targets.pop()
+        self._scope = outer
+        return [*code, end]
 
-    def _declare(self, block: Block) -> None:
-        cur = self.cur
-        if cur.peek_word("EXIT", "HANDLER") or cur.peek_word("CONTINUE", "HANDLER"):
-            exits = cur.next().upper == "EXIT"
-            cur.expect_word("HANDLER", "FOR")
-            conditions = cur.parse_list(lambda: self._condition(named=True))
-            if any(one in handler.conditions for handler in block.handlers for one in conditions):
-                self.extensions.append(extension(ER.SP_DUP_HANDLER, "A second handler for a condition in one block"))
-            outer, self._first_label = self._first_label, len(self._labels)
-            block.handlers.append(Handler(exits, conditions, self._node()))
-            self._first_label = outer
-            return
+    def _handler(self, block_end: Label) -> Code:
+        cur, block = self.cur, self._scope
+        exits = cur.next().upper == "EXIT"
+        cur.expect_word("HANDLER", "FOR")
+        conditions = cur.parse_list(lambda: self._condition(named=True))
+        if any(one in earlier for earlier, _, _ in block.handlers for one in conditions):
+            self.extensions.append(extension(ER.SP_DUP_HANDLER, "A second handler for a condition in one block"))
+        start, end = Label(), Label()
+        block.handlers.append((conditions, start, end))
+        outer, self._first_target = self._first_target, len(self._targets)
+        body = self._node()
+        self._first_target = outer
+        return [start, *body, *block.emit({"EndHandler": block_end if exits else None}), end]
+
+    def _declare(self) -> Code:
+        """Parse the declaration of a condition, a cursor or some variables."""
+        cur, block = self.cur, self._scope
         name = cur.expect_ident().lower()
-        if cur.accept_word("CONDITION"):
-            cur.expect_word("FOR")
-            if block.cursors or block.handlers:
-                raise mysql_error(ER.SP_VARCOND_AFTER_CURSHNDLR)
-            if name in self._conditions[-1]:
-                raise mysql_error(ER.SP_DUP_COND, name)
-            self._conditions[-1][name] = self._condition(named=False)
-            return
         if cur.accept_word("CURSOR"):
             cur.expect_word("FOR")
-            if block.handlers:
-                raise mysql_error(ER.SP_CURSOR_AFTER_HANDLER)
-            if name in self._cursors[-1]:
-                raise mysql_error(ER.SP_DUP_CURS, name)
-            statement, into = self._statement()
-            if into:
-                self.extensions.append(extension(ER.SP_BAD_CURSOR_SELECT, "INTO in a cursor"))
-            if statement.type not in QUERY_TYPES:
-                raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
-            self._cursors[-1].add(name)
-            block.cursors.append(Cursor(name, statement))
-            return
-        if block.cursors or block.handlers:
+            self._declare_cursor(name)
+            return []
+        if is_condition := cur.accept_word("CONDITION"):
+            cur.expect_word("FOR")
+        if block.cursors.maps[0] or block.handlers:
             raise mysql_error(ER.SP_VARCOND_AFTER_CURSHNDLR)
+        if is_condition:
+            if name in block.conditions.maps[0]:
+                raise mysql_error(ER.SP_DUP_COND, name)
+            block.conditions[name] = self._condition(named=False)
+            return []
         names = [name]
         while cur.accept_op(","):
             names.append(cur.expect_ident().lower())
+        seen = set()
         for variable in names:
-            if variable in self._names[-1]:
+            if variable in block.variables or variable in seen:
                 raise mysql_error(ER.SP_DUP_VAR, variable)
-            self._names[-1].add(variable)
+            seen.add(variable)
         kind = parse_variable_type(cur, self._collation)
         default = self._expression() if cur.accept_word("DEFAULT") else "NULL"
-        block.variables.append(VariableDeclaration(names, kind, default))
+        return self._flow.compile_variables(block, names, kind, default)
 
-    def _condition(self, *, named: bool) -> Condition:
+    def _declare_cursor(self, name: str) -> None:
+        block = self._scope
+        if block.handlers:
+            raise mysql_error(ER.SP_CURSOR_AFTER_HANDLER)
+        if name in block.cursors.maps[0]:
+            raise mysql_error(ER.SP_DUP_CURS, name)
+        statement, into = self._statement()
+        if into:
+            self.extensions.append(extension(ER.SP_BAD_CURSOR_SELECT, "INTO in a cursor"))
+        if statement.type not in QUERY_TYPES:
+            raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
+        block.cursors[name] = self._flow.cursor_count, statement, block.names
+        self._flow.cursor_count += 1
+
+    def _condition(self, *, named: bool) -> Pattern:
         cur = self.cur
         token = cur.peek()
         if token is not None and token.kind == "number":
-            return Condition("errno", str(cur.expect_integer()))
+            return {"errno": str(cur.expect_integer())}
         if cur.accept_word("SQLSTATE"):
             cur.accept_word("VALUE")
             state = cur.expect_string()
             if len(state) != 5 or state.startswith("00"):
                 raise mysql_error(ER.SP_BAD_SQLSTATE, state)
-            return Condition("sqlstate", state.upper())
-        if named:
-            if cur.accept_word("NOT", "FOUND"):
-                return Condition("NOT FOUND")
-            word = cur.accept_any("SQLWARNING", "SQLEXCEPTION")
-            if word is not None:
-                return Condition("SQLWARNING" if word == "SQLWARNING" else "SQLEXCEPTION")
-            return self._named_condition()
-        raise cur.syntax_error()
-
-    def _named_condition(self) -> Condition:
-        name = self.cur.expect_ident()
-        for scope in reversed(self._conditions):
-            if name.lower() in scope:
-                return scope[name.lower()]
-        raise mysql_error(ER.SP_COND_MISMATCH, name)
-
-    def _if(self) -> Case:
-        cur = self.cur
-        cur.expect_word("IF")
-        branches = []
-        while True:
-            condition = self._expression("THEN")
-            cur.expect_word("THEN")
-            branches.append((condition, self._statement_list("ELSEIF", "ELSE", "END")))
-            if not cur.accept_word("ELSEIF"):
-                break
-        otherwise = self._statement_list("END") if cur.accept_word("ELSE") else []
-        cur.expect_word("END", "IF")
-        return Case(None, branches, otherwise)
-
-    def _case(self) -> Case:
-        cur = self.cur
-        cur.expect_word("CASE")
-        operand = None if cur.peek_word("WHEN") else self._expression("WHEN")
-        branches = []
-        while cur.accept_word("WHEN"):
-            condition = self._expression("THEN")
-            cur.expect_word("THEN")
-            branches.append((condition, self._statement_list("WHEN", "ELSE", "END")))
-        if not branches:
+            return {"sqlstate": state.upper()}
+        if not named:
             raise cur.syntax_error()
-        otherwise = self._statement_list("END") if cur.accept_word("ELSE") else None
-        cur.expect_word("END", "CASE")
-        return Case(operand, branches, otherwise)
+        for condition_class in ("NOT FOUND", "SQLWARNING", "SQLEXCEPTION"):
+            if cur.accept_word(*condition_class.split()):
+                return condition_class
+        return self._named_condition()
 
-    def _loop(self, kind: str, label: str) -> Loop:
+    def _named_condition(self) -> Pattern:
+        name = self.cur.expect_ident()
+        if name.lower() not in self._scope.conditions:
+            raise mysql_error(ER.SP_COND_MISMATCH, name)
+        return self._scope.conditions[name.lower()]
+
+    def _conditional(self, kind: str) -> Code:
+        """Parse the rest of IF or CASE."""
         cur = self.cur
-        loop = Loop(kind, [], label=label)
-        self._labels.append((label, True))
+        operand = None
+        if kind == "CASE":
+            operand = None if cur.peek_word("WHEN") else self._expression("WHEN")
+            cur.expect_word("WHEN")
+        separator = "WHEN" if kind == "CASE" else "ELSEIF"
+        branches: list[tuple[str, Code]] = []
+        while not branches or cur.accept_word(separator):
+            condition = self._expression("THEN")
+            cur.expect_word("THEN")
+            branches.append((condition, self._statement_list(separator, "ELSE", "END")))
+        otherwise: Code | None = None if kind == "CASE" else []
+        if cur.accept_word("ELSE"):
+            otherwise = self._statement_list("END")
+        cur.expect_word("END", kind)
+        return self._flow.compile_case(self._scope, operand, branches, otherwise)
+
+    def _loop(self, kind: str, label: str) -> Code:
+        cur, emit = self.cur, self._scope.emit
+        start, end = Label(), Label()
+        self._targets.append(_Target(label, True, start, end))
+        code: Code = [start]
         if kind == "WHILE":
-            loop.condition = self._expression("DO")
+            code += emit({"JumpUnless": end}, Test(self._expression("DO")), end)
             cur.expect_word("DO")
-        loop.body = self._statement_list("UNTIL" if kind == "REPEAT" else "END")
+        code += self._statement_list("UNTIL" if kind == "REPEAT" else "END")
         if kind == "REPEAT":
             cur.expect_word("UNTIL")
-            loop.condition = self._expression("END")
+            code += emit({"JumpUnless": start}, Test(self._expression("END")))
+        else:
+            code += emit({"Jump": start})
         cur.expect_word("END", kind)
         self._end_label(label)
-        self._labels.pop()
-        return loop
+        self._targets.pop()
+        return [*code, end]
 
-    def _jump(self) -> Jump:
-        leave = self.cur.next().upper == "LEAVE"
+    def _jump(self, verb: str) -> Code:
         label = self.cur.expect_ident().lower()
-        if not any(label == enclosing and (leave or is_loop) for enclosing, is_loop in self._labels):
-            raise mysql_error(ER.SP_LILABEL_MISMATCH, "LEAVE" if leave else "ITERATE", label)
-        if all(label != enclosing for enclosing, _ in self._labels[self._first_label :]):
+        targets = [target for target in self._targets if target.label == label]
+        if not any(verb == "LEAVE" or target.is_loop for target in targets):
+            raise mysql_error(ER.SP_LILABEL_MISMATCH, verb, label)
+        if all(label != target.label for target in self._targets[self._first_target :]):
             self.extensions.append(extension(ER.SP_LILABEL_MISMATCH, "A jump out of a handler"))
-        return Jump(leave, label)
+        return self._scope.emit({"Jump": targets[-1].end if verb == "LEAVE" else targets[-1].start})
 
     def _return(self) -> Return:
         if self._kind != "FUNCTION":
             raise mysql_error(ER.SP_BADRETURN)
-        self.cur.expect_word("RETURN")
-        self.has_return = True
+        self._has_return = True
         return Return(self._expression())
 
-    def _cursor_step(self) -> CursorStep:
+    def _cursor_step(self, action: str) -> Code:
         cur = self.cur
-        action = cur.next().upper
         if action == "FETCH":
             if cur.accept_word("NEXT"):
                 cur.expect_word("FROM")
             else:
                 cur.accept_word("FROM")
         name = cur.expect_ident().lower()
-        if not any(name in scope for scope in self._cursors):
+        if name not in self._scope.cursors:
             raise mysql_error(ER.SP_CURSOR_MISMATCH, name)
-        into: list[str] = []
-        if action == "FETCH":
-            cur.expect_word("INTO")
-            into += cur.parse_list(lambda: self._resolve_local(cur.expect_ident()))
-        return CursorStep(action, name, into)
+        number, query, names = self._scope.cursors[name]
+        if action == "OPEN":
+            return replace(self._scope, names=names).emit({"Open": number}, CursorUse(action, name, number, query))
+        if action == "CLOSE":
+            return self._scope.emit({"Close": number}, CursorUse(action, name, number, query))
+        cur.expect_word("INTO")
+        into = cur.parse_list(lambda: self._resolve_local(cur.expect_ident()))
+        return self._scope.emit({"Fetch": number}, CursorUse(action, name, number, query, into))
 
-    def _signal(self) -> Signal:
+    def _signal(self, *, resignal: bool) -> Signal:
         cur = self.cur
-        resignal = cur.next().upper == "RESIGNAL"
-        condition = None
+        signal = Signal("", {}, resignal)
         if not resignal or not (cur.peek_word("SET") or cur.peek_op(";") or cur.at_end):
             condition = self._condition(named=False) if cur.peek_word("SQLSTATE") else self._named_condition()
-            if condition.kind != "sqlstate":
+            if isinstance(condition, str) or "sqlstate" not in condition:
                 raise mysql_error(ER.SIGNAL_BAD_CONDITION_TYPE)
-        items: dict[str, str] = {}
-        if cur.accept_word("SET"):
-            while True:
-                name = cur.expect_ident().upper()
-                if name not in _CONDITION_ITEMS:
-                    raise cur.syntax_error()
-                cur.expect_op("=")
-                if name in items:
-                    self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
-                items[name] = self._expression(",")
-                if not cur.accept_op(","):
-                    break
-        return Signal(condition, items, resignal)
+            signal.sqlstate = condition["sqlstate"]
+        while cur.accept_op(",") if signal.items else cur.accept_word("SET"):
+            name = cur.expect_ident().upper()
+            if name not in _CONDITION_ITEMS:
+                raise cur.syntax_error()
+            cur.expect_op("=")
+            if name in signal.items:
+                self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
+            signal.items[name] = self._expression(",")
+        return signal
 
     def _diagnostics(self) -> Diagnostics:
         cur = self.cur
-        cur.expect_word("GET")
         cur.accept_any("CURRENT", "STACKED")
         cur.expect_word("DIAGNOSTICS")
-        number = ""
-        if cur.accept_word("CONDITION"):
-            token = cur.next()
-            number = token.text
-        items = []
-        while True:
-            token = cur.next()
-            target = (
-                "@" + str(token.value).lower() if token.kind == "uservar" else self._resolve_local(str(token.value))
-            )
-            cur.expect_op("=")
-            items.append((target, cur.expect_ident().upper()))
-            if not cur.accept_op(","):
-                return Diagnostics(items, number)
+        number = cur.next().text if cur.accept_word("CONDITION") else ""
+        return Diagnostics(cur.parse_list(self._diagnostics_item), number)
+
+    def _diagnostics_item(self) -> tuple[str, str]:
+        token = self.cur.next()
+        target = "@" + str(token.value).lower() if token.kind == "uservar" else self._resolve_local(str(token.value))
+        self.cur.expect_op("=")
+        return target, self.cur.expect_ident().upper()
 
     def _resolve_local(self, name: str) -> str:
-        if not any(name.lower() in scope for scope in self._names):
+        if self._scope.names.get(name.lower()) is None:
             raise mysql_error(ER.SP_UNDECLARED_VAR, name)
         return name.lower()
 
-    def _set(self) -> Node:
-        """Parse SET. Local variables and columns of NEW become Assign nodes; other targets become regular SET
-        statements.
-        """
+    def _set(self) -> Code:
+        """Parse SET. Each target that is no local variable and no column of NEW gets a regular SET statement."""
         cur = self.cur
-        cur.next()
-        nodes: list[Node] = []
+        code: Code = []
         keyword = ""
-        while True:
+        while not code or cur.accept_op(","):
             token, dot, column = cur.peek(), cur.peek(1), cur.peek(2)
             if token is None:
                 raise cur.syntax_error()
             name = str(token.value).lower() if token.kind in ("word", "ident") else ""
-            row: str | None = None
+            is_assigned = dot is not None and dot.text in ("=", ":=")
             if self._kind == "TRIGGER" and name in ("new", "old") and dot is not None and dot.text == "." and column:
                 if name == "old":
                     raise mysql_error(ER.TRG_CANT_CHANGE_ROW, "OLD", "")
                 cur.position += 3
-                row, name = "NEW", str(column.value)
-                self.row_columns.add(("new", name.lower()))
-            elif any(name in scope for scope in self._names) and dot is not None and dot.text in ("=", ":="):
+                self._row_columns.add(("new", str(column.value).lower()))
+                code += self._assignment(str(column.value), "NEW")
+            elif is_assigned and self._scope.names.get(name):
                 cur.position += 1
-                row = ""
-            if row is not None:
-                cur.expect_op("=", ":=")
-                nodes.append(Assign(name, self._expression(","), row))
+                code += self._assignment(name, "")
             else:
                 is_scoped = cur.peek_any("GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY")
                 source = self._expressions.read_up_to(",")
                 if is_scoped:
                     keyword = token.upper
-                elif keyword and name and dot is not None and dot.text in ("=", ":="):
+                elif keyword and name and is_assigned:
                     source = f"{keyword} {source}"  # the last scope keyword applies to it
                 self._check(check_setting, source)
                 (statement,) = split(f"SET {source}", ansi_quotes=self._ansi)
                 self._add_row_columns(statement)
-                nodes.append(Sql(statement))
-            if not cur.accept_op(","):
-                return nodes[0] if len(nodes) == 1 else Block(nodes)
+                code += self._scope.emit("Run", Sql(statement))
+        return code
+
+    def _assignment(self, name: str, row: str) -> Code:
+        self.cur.expect_op("=", ":=")
+        return self._scope.emit("Run", Assign(name, self._expression(","), row))
 
     # --- source text -----------------------------------------------------------------------------------------
 
@@ -419,26 +407,22 @@ class BodyParser:
         if source.upper() != "DEFAULT":
             self._check(check_expression, source)
         if self._kind == "TRIGGER":
-            self.row_columns.update(name for name in referenced_names(source, self._ansi) if name[0])
+            self._row_columns.update(name for name in referenced_names(source, self._ansi) if name[0])
         return source
 
     def _check(self, check: Callable[[str], None], source: str) -> None:
         if self._is_new:
             check(ansi_to_backticks(source) if self._ansi else source)
 
-    def _source_to_semicolon(self) -> str:
-        cur = self.cur
-        start = cur.position
-        while not cur.at_end and not cur.peek_op(";"):
-            cur.position += 1
-        return cur.text_between(start, cur.position)
-
     def _statement(self) -> tuple[Statement, list[str]]:
         """Parse an SQL statement. Return it with the targets of its INTO clause."""
-        source = self._source_to_semicolon()
+        cur, start = self.cur, self.cur.position
+        while not cur.at_end and not cur.peek_op(";"):
+            cur.position += 1
+        source = cur.text_between(start, cur.position)
         statements = split(source, ansi_quotes=self._ansi)
         if len(statements) != 1:
-            raise self.cur.syntax_error()
+            raise cur.syntax_error()
         statement = statements[0]
         if statement.type in FORBIDDEN_STATEMENTS:
             raise mysql_error(ER.SP_BADSTATEMENT, statement.type)
@@ -460,8 +444,8 @@ class BodyParser:
 
     def _add_row_columns(self, statement: Statement) -> None:
         if self._kind == "TRIGGER":
-            found = find_references(statement.tokens, set[str]().union(*self._names).__contains__, has_rows=True)
-            self.row_columns.update((one.name[0], one.name[1].lower()) for one in found.names if one.name[0])
+            found = find_references(statement.tokens, self._scope.names.get, has_rows=True)
+            self._row_columns.update((one.name[0], one.name[1].lower()) for one in found.names if one.name[0])
 
     def _sql(self) -> Sql:
         statement, into = self._statement()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import lru_cache
 
@@ -14,11 +14,11 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
 from aurora_mysql.sql.parse.portability.window import FormWarning
-from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.routines.declarations import parse_parameters
-from aurora_mysql.sql.routines.flow import Flow, Local
-from aurora_mysql.sql.routines.nodes import Parameter
+from aurora_mysql.sql.routines.flow import Flow
+from aurora_mysql.sql.routines.nodes import Local, Parameter
 from aurora_mysql.sql.routines.parser import BodyParser
 from aurora_mysql.util.recursion_limit import check_stack_reserve
 
@@ -72,22 +72,22 @@ def _parse(
 ) -> Program:
     mode = parse_sql_mode(creation.sql_mode)
     source, ansi = escape_backslashes(source, mode), SqlMode.ANSI_QUOTES in mode
-    names = [one.name for one in parameters]
-    parser = BodyParser(source, kind, names, collation=creation.database_collation, ansi_quotes=ansi, is_new=is_new)
-    body = parser.parse()
-    return Program(
-        Flow(body, [*parameters, returns] if returns else parameters, sorted(parser.row_columns)),
-        tuple(parameters),
-        returns,
-        parser.extensions,
-    )
+    collation = creation.database_collation
+    parser = BodyParser(source, kind, parameters, collation=collation, ansi_quotes=ansi, is_new=is_new)
+    return Program(parser.compile(returns), tuple(parameters), returns, parser.extensions)
+
+
+def find_body_end(tokens: Sequence[Token]) -> int:
+    """Return the number of tokens before the trailing semicolons."""
+    end = len(tokens)
+    while end and tokens[end - 1].text == ";":
+        end -= 1
+    return end
 
 
 def remaining_body(cur: TokenCursor) -> str:
     """Return the remaining source as the program's body, without trailing semicolons. Raises 1064 if it is empty."""
-    end = len(cur.tokens)
-    while end > cur.position and cur.tokens[end - 1].text == ";":
-        end -= 1
+    end = find_body_end(cur.tokens)
     if end <= cur.position:
         raise cur.syntax_error()
     return cur.text_between(cur.position, end)
@@ -143,6 +143,13 @@ def program_context(
         del ctx.call_stack.busy_tables[len(ctx.call_stack.busy_tables) - len(busy) :]
         ctx.user, ctx.roles, ctx.database, mode = saved
         ctx.set_variables({"sql_mode": mode})
+
+
+def enter_routine(
+    routine: Routine, ctx: SessionContext, catalog: Catalog, busy: Sequence[tuple[str, str]] = ()
+) -> AbstractContextManager[None]:
+    name = routine.kind, routine.database, routine.name
+    return program_context(ctx, catalog, name, routine.creation, as_definer=routine.security == "DEFINER", busy=busy)
 
 
 @contextmanager

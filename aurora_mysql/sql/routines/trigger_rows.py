@@ -16,7 +16,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 
 #: The row that the triggers of an event lack.
-MISSING_ROWS = {"INSERT": "old", "DELETE": "new"}
+_MISSING_ROWS = {"INSERT": "old", "DELETE": "new"}
 _get_converter = lru_cache(maxsize=256)(converter)
 
 
@@ -31,11 +31,12 @@ class TriggerRows:
 
     def find_position(self, name: tuple[str, str]) -> int | None:
         """Return the column's position in the table, or None if the row or the column does not exist."""
-        is_missing = name[0] == MISSING_ROWS.get(self.trigger.event) or name[1].lower() == HIDDEN_KEY
+        is_missing = name[0] == _MISSING_ROWS.get(self.trigger.event) or name[1].lower() == HIDDEN_KEY
         return None if is_missing else self.table.position.get(name[1].lower())
 
-    def _require_position(self, row: str, column: str) -> int:
-        if row == MISSING_ROWS.get(self.trigger.event):
+    def require_position(self, row: str, column: str) -> int:
+        """Return the column's position in the table. Raises 1054, 1363."""
+        if row == _MISSING_ROWS.get(self.trigger.event):
             raise mysql_error(ER.TRG_NO_SUCH_ROW_IN_TRG, row.upper(), f"on {self.trigger.event}")
         if (position := self.find_position((row, column))) is None:
             raise mysql_error(ER.BAD_FIELD_ERROR, column, row.upper())
@@ -43,7 +44,7 @@ class TriggerRows:
 
     def resolve(self, row: str, column: str, frame: Frame, ctx: SessionContext) -> tuple[int, ColumnType, Value]:
         """Return a column's variable, type and value, with a TIMESTAMP in local time. Raises 1054, 1143, 1363."""
-        kind = self.table.columns[self._require_position(row, column)].type
+        kind = self.table.columns[self.require_position(row, column)].type
         self.check_privilege("SELECT", column)
         value = frame.get(number := self.numbers[row, column.lower()])
         if kind.name == "timestamp" and isinstance(value, dt.datetime):
@@ -52,7 +53,7 @@ class TriggerRows:
 
     def check_assignment(self, column: str) -> int:
         """Return the position of a column of NEW that the trigger may assign. Raises 1054, 1143, 1362, 1363."""
-        position = self._require_position("new", column)
+        position = self.require_position("new", column)
         if self.trigger.timing != "BEFORE":
             raise mysql_error(ER.TRG_CANT_CHANGE_ROW, "NEW", "after ")
         self.check_privilege("UPDATE", column)

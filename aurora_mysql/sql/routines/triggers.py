@@ -6,7 +6,7 @@ from collections.abc import Collection, Hashable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.core.programs.routines import Site, TriggerEvent
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -19,7 +19,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.routines.compiled import Link, get_runner
 from aurora_mysql.sql.routines.invocation import Invocation
 from aurora_mysql.sql.routines.program import Program, program_context, trigger_program, within_statement
-from aurora_mysql.sql.routines.trigger_rows import MISSING_ROWS, TriggerRows
+from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 
 #: Limits the privilege checks cached per table. Most entries belong to older catalog versions.
 _MAX_CACHED_CHECKS = 256
@@ -30,14 +30,10 @@ class TableTriggers:
 
     def __init__(self, table: Table, plan_ctx: PlanContext, *, is_enabled: bool = True) -> None:
         self._table, self._services = table, plan_ctx.services
-        triggers = (
-            ()
-            if table.temporary or not is_enabled
-            else plan_ctx.catalog.triggers_of.get((table.database, table.name), ())
-        )
         self._by_event: dict[tuple[str, str], list[Trigger]] = {}
-        for trigger in triggers:
-            self._by_event.setdefault((trigger.timing, trigger.event), []).append(trigger)
+        if is_enabled and not table.temporary:
+            for trigger in plan_ctx.catalog.triggers_of.get((table.database, table.name), ()):
+                self._by_event.setdefault((trigger.timing, trigger.event), []).append(trigger)
         self._passed_checks: set[Hashable] = set()
 
     def __bool__(self) -> bool:
@@ -118,12 +114,10 @@ class TableTriggers:
 
 def check_row_references(trigger: Trigger, table: Table) -> None:
     """Raise 1363 or 1054 if a new trigger's body refers to a row (NEW or OLD) or column that does not exist."""
-    missing = MISSING_ROWS.get(trigger.event)
-    for row, column in trigger_program(trigger, is_new=True).flow.columns:
-        if row == missing:
-            raise mysql_error(ER.TRG_NO_SUCH_ROW_IN_TRG, row.upper(), f"on {trigger.event}")
-        if column not in table.position or column == HIDDEN_KEY:
-            raise mysql_error(ER.BAD_FIELD_ERROR, column, row.upper())
+    columns = trigger_program(trigger, is_new=True).flow.columns
+    rows = TriggerRows(table, trigger, columns, check_privilege=lambda *_: None)
+    for row, column in columns:
+        rows.require_position(row, column)
 
 
 def check_not_busy(table: Table, ctx: SessionContext) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from decimal import Decimal
 from functools import partial
 
@@ -30,48 +30,45 @@ from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
 Resolved = tuple[int, ColumnType, Value]
 #: A token, or the kind, value and text of a literal.
 _Token = str | tuple[str, Value, str]
+#: Returns None for a name that is not in the scope.
+_Resolve = Callable[[Name], Resolved | None]
+_Write = Callable[[Reference, Resolved], Sequence[_Token] | None]
 
 
-@dataclass(frozen=True, slots=True)
-class VariableScope:
-    """`resolve` returns None for a name that is not in the scope. A trigger's scope `has_rows`: NEW and OLD."""
+def bind_values(statement: Statement, resolve: _Resolve, zone: dt.tzinfo, *, has_rows: bool) -> Statement:
+    """Return `statement` with the value of each variable. A trigger's scope `has_rows`: NEW and OLD."""
+    bound = _try_bind(statement, resolve, partial(_write_value, zone), has_rows)
+    assert bound is not None
+    return bound
 
-    resolve: Callable[[Name], Resolved | None]
-    has_rows: bool
 
-    def bind_values(self, statement: Statement, zone: dt.tzinfo) -> Statement:
-        bound = self._try_bind(statement, partial(_write_value, zone))
-        assert bound is not None
-        return bound
+def try_bind_parameters(statement: Statement, resolve: _Resolve, *, has_rows: bool) -> Statement | None:
+    """Return `statement` with a parameter for each variable, or None if the plan must see the value of one."""
+    return _try_bind(statement, resolve, _try_write_parameter, has_rows)
 
-    def try_bind_parameters(self, statement: Statement) -> Statement | None:
-        """Return `statement` with a parameter for each variable, or None if the plan must see the value of one."""
-        return self._try_bind(statement, _try_write_parameter)
 
-    def _try_bind(
-        self, statement: Statement, write: Callable[[Reference, Resolved], Sequence[_Token] | None]
-    ) -> Statement | None:
-        found = find_references(statement.tokens, lambda name: self.resolve(("", name)), has_rows=self.has_rows)
-        if not found.names:
-            return replace(statement)
-        parts: list[Sequence[_Token]] = [[token] for token in statement.tokens]
-        for index, literal in statement.literals.items():
-            parts[index] = [(*literal, statement.tokens[index])]
-        for reference in found.names:
-            variable = self.resolve(reference.name)
-            assert variable is not None
-            if (written := write(reference, variable)) is None:
-                return None
-            row, name = reference.name
-            if not (row or reference.is_row_count or reference.needs_literal) and name in statement.into[:-1]:
-                written = [name_target_call(statement.into.index(name)), "(", *written, ")"]
-            for index in reference.span:
-                parts[index] = written if index == reference.span.start else ()
-        spans = {reference.span.start: reference.span for reference in found.names}
-        for item in found.items:
-            if not spans.keys().isdisjoint(item) and (name := _name_item(statement, item, spans.get(item.start))):
-                parts[item[-1]] = [*parts[item[-1]], "AS", "`" + name.replace("`", "``") + "`"]
-        return _assemble(statement, [token for part in parts for token in part])
+def _try_bind(statement: Statement, resolve: _Resolve, write: _Write, has_rows: bool) -> Statement | None:
+    found = find_references(statement.tokens, lambda name: resolve(("", name)), has_rows=has_rows)
+    if not found.names:
+        return replace(statement)
+    parts: list[Sequence[_Token]] = [[token] for token in statement.tokens]
+    for index, literal in statement.literals.items():
+        parts[index] = [(*literal, statement.tokens[index])]
+    for reference in found.names:
+        variable = resolve(reference.name)
+        assert variable is not None
+        if (written := write(reference, variable)) is None:
+            return None
+        row, name = reference.name
+        if not (row or reference.is_row_count or reference.needs_literal) and name in statement.into[:-1]:
+            written = [name_target_call(statement.into.index(name)), "(", *written, ")"]
+        for index in reference.span:
+            parts[index] = written if index == reference.span.start else ()
+    spans = {reference.span.start: reference.span for reference in found.names}
+    for item in found.items:
+        if not spans.keys().isdisjoint(item) and (name := _name_item(statement, item, spans.get(item.start))):
+            parts[item[-1]] = [*parts[item[-1]], "AS", "`" + name.replace("`", "``") + "`"]
+    return _assemble(statement, [token for part in parts for token in part])
 
 
 def _assemble(statement: Statement, written: Sequence[_Token]) -> Statement:

@@ -22,11 +22,12 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value
 from aurora_mysql.sql.parse.variable_references import Name, referenced_names, to_select_item
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value, add_collation
-from aurora_mysql.sql.routines.flow import Local, Names, Test
+from aurora_mysql.sql.routines.flow import Names
 from aurora_mysql.sql.routines.local_expressions import name_user_variables, try_compile_local
+from aurora_mysql.sql.routines.nodes import Local, Test
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.value_rules import locking_subqueries, refusing_bad_values
-from aurora_mysql.sql.routines.variable_scope import VariableScope
+from aurora_mysql.sql.routines.variable_scope import bind_values, try_bind_parameters
 from aurora_mysql.sql.type_rules.program_variables import with_own_collation
 from aurora_mysql.sql.type_rules.result_coercion import (
     convert_rows,
@@ -133,16 +134,14 @@ class Variables:
         else:
             self.assign(name[1], value)
 
-    @property
-    def _scope(self) -> VariableScope:
-        return VariableScope(self.resolve, self.rows is not None)
-
     def bind(self, statement: Statement) -> Statement:
-        return statement if self.frame is None else self._scope.bind_values(statement, self.ctx.settings.tzinfo)
+        if self.frame is None:
+            return statement
+        return bind_values(statement, self.resolve, self.ctx.settings.tzinfo, has_rows=self.rows is not None)
 
     def bind_result(self, query: Statement, *, is_compiled: bool) -> Statement:
         """Bind a query for the client. A compiled one uses its step's plan, so its columns are as in the core."""
-        typed = self._scope.try_bind_parameters(query) if is_compiled else None
+        typed = try_bind_parameters(query, self.resolve, has_rows=self.rows is not None) if is_compiled else None
         return typed or self.bind(query)
 
     async def evaluate(self, source: str, target: ColumnType | None = None) -> Value:
@@ -155,7 +154,13 @@ class Variables:
             return value
         with suppress(RestartInDuckDB):
             return self._compute(source, target)
-        return await query_value(self.bind(self.build_query(source, target)), self.runner, self.ctx, self.tx, target)
+        ctx, query = self.ctx, self.bind(self.build_query(source, target))
+        # A condition has no target, and is strict only within a strict write.
+        is_in_strict_write = ctx.is_in_substatement and ctx.diagnostics is not None and ctx.diagnostics.strict
+        with refusing_bad_values(ctx) if target is not None or is_in_strict_write else nullcontext():
+            row, columns = await _query_row(query, self.runner, ctx, self.tx)
+        value = convert_row(row[:1], columns[:1], [target])[0] if row else None
+        return int(value) if isinstance(value, bool) else value
 
     def _compute(self, source: str, target: ColumnType | None) -> Value:
         """Evaluate an expression without a query, or raise RestartInDuckDB."""
@@ -167,7 +172,7 @@ class Variables:
             for kind, value in operands:
                 if kind is not None and kind.name == "timestamp":
                     return value  # Its `fold` tells the two instants of a repeated local time apart.
-        local = try_compile_local(source, False, [kind for kind, _ in operands], self.ctx, self.runner, target)
+        local = try_compile_local(source, [kind for kind, _ in operands], self.ctx, self.runner, target)
         if local is None:
             raise RestartInDuckDB
         return local(tuple([value for _, value in operands]), (), self.ctx)
@@ -229,36 +234,24 @@ def convert_row(
     return convert_rows([row], find_converters(columns, targets))[0]
 
 
-async def query_value(
-    statement: Statement,
-    run_inner: RunInner,
-    ctx: SessionContext,
-    tx: Transaction | None,
-    target: ColumnType | None = None,
-) -> Value:
-    """Run a scalar query for a destination of type `target`. Return None if there is no row."""
-    # A condition has no target, and is strict only within a strict write.
-    is_checked = target is not None or (
-        ctx.is_in_substatement and ctx.diagnostics is not None and ctx.diagnostics.strict
-    )
-    with locking_subqueries(ctx), refusing_bad_values(ctx) if is_checked else nullcontext():
-        result = await run_inner(ctx, statement, tx)
-        assert isinstance(result, ResultSet)
-        rows = await fetch_rows(result, 2)
-    value = convert_row(rows[0][:1], result.columns[:1], [target])[0] if rows else None
-    return int(value) if isinstance(value, bool) else value
-
-
 async def query_values(
     statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None
 ) -> list[Value]:
     """Run a query without FROM and return its values as user variables hold them."""
+    row, columns = await _query_row(statement, run_inner, ctx, tx)
+    values = to_user_variables(parse_shown_decimals(row, columns), columns) if row else [None] * len(columns)
+    return [int(value) if isinstance(value, bool) else value for value in values]
+
+
+async def _query_row(
+    statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None
+) -> tuple[Sequence[Value], Sequence[ResultColumn]]:
+    """Return the first row of a query without FROM, which is empty if there is none, and the columns."""
     with locking_subqueries(ctx):
         result = await run_inner(ctx, statement, tx)
         assert isinstance(result, ResultSet)
-        rows, nulls = await fetch_rows(result, 2), [None] * len(result.columns)
-    values = to_user_variables(parse_shown_decimals(rows[0], result.columns), result.columns) if rows else nulls
-    return [int(value) if isinstance(value, bool) else value for value in values]
+        rows = await fetch_rows(result, 2)
+    return rows[0] if rows else (), result.columns
 
 
 @bounded_cache(calls=4096, items=1_000_000)

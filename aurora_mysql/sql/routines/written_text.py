@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import re
 
-from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.routines.program import find_body_end
 
 _MARK = " /* as written: "
 _MARKED = re.compile(rf"{re.escape(_MARK)}([0-9a-f]*) \*/\Z")
@@ -47,7 +48,7 @@ class WrittenText:
 
     def keep_body(self, body: str) -> str:
         """Return the text to store for `body`, which starts at the cursor."""
-        start, end = self._cur.position, _find_end(self._tokens)
+        start, end = self._cur.position, find_body_end(self._tokens)
         if start >= end:
             return body
         comments = _BLOCK_COMMENTS.match(self._written, self._tokens[end - 1].end)
@@ -57,13 +58,6 @@ class WrittenText:
 
     def _is_unchanged(self, start: int, end: int, written_end: int) -> bool:
         return [t.text for t in self._cur.tokens[start:end]] == [t.text for t in self._tokens[start:written_end]]
-
-
-def _find_end(tokens: list[Token]) -> int:
-    end = len(tokens)
-    while end and tokens[end - 1].text == ";":
-        end -= 1
-    return end
 
 
 def _choose(executed: str, written: str, is_unchanged: bool) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import json
 import logging
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -20,13 +21,14 @@ from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.lower.rows.assembler import describe_zone
 from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
 from aurora_mysql.sql.native.command_output import ResultFormat
 from aurora_mysql.sql.native.programs.steps import StepCompiler
 from aurora_mysql.sql.planning.statement_plans import Planning
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
-from aurora_mysql.sql.routines.compiled import CompiledProgram, read_shared_clock_us
+from aurora_mysql.sql.routines.compiled import CompiledProgram
 from aurora_mysql.sql.routines.program import Program
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.variables import Variables
@@ -38,6 +40,7 @@ from aurora_mysql.sql.statements.transactions.statements import reads_lock
 log = logging.getLogger(__name__)
 
 _INSTRUCTION_BYTES = 150
+_EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
 #: The global variables that decide which steps a program has, or what they do.
 _GLOBAL_VARIABLES = ("server_audit_logging", "ngram_token_size")
 
@@ -162,7 +165,9 @@ class ProgramCache:
 
     def describe_session(self, ctx: SessionContext) -> ProgramOptions:
         read_locks = 2 if reads_lock(self._services, ctx) else int(ctx.call_stack.locks_program_reads)
-        clock_us = read_shared_clock_us(ctx)
+        # Unless the time is fixed for all steps, each statement has its own.
+        is_fixed = ctx.statement.start_time is not None or ctx.variables.get("timestamp")
+        clock_us = (statement_time(ctx) - _EPOCH) // _MICROSECOND if is_fixed else None
         return ProgramOptions(
             read_locks,
             ctx.client.found_rows_flag,

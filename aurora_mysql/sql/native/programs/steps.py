@@ -17,36 +17,34 @@ from aurora_mysql.sql.bind.operations.variables import find_variable_type
 from aurora_mysql.sql.context.execution_hints import read_hints
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
+from aurora_mysql.sql.context.user_variables import is_native_name
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.native.command_output import ResultFormat, describe_output
-from aurora_mysql.sql.native.commands import build_command, find_max_byte, wrap_program
-from aurora_mysql.sql.native.programs.user_variables import (
-    describe_user_target,
-    list_user_variables,
-    require_fixed_scale,
-)
+from aurora_mysql.sql.native.commands import build_command, find_max_byte, look_up_procedure, wrap_program
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
-from aurora_mysql.sql.parse.variable_references import Name, referenced_names
+from aurora_mysql.sql.parse.variable_references import Name, find_references, referenced_names, unquote
 from aurora_mysql.sql.planning.statement_plans import Planning
-from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.routines.call import enter_procedure, is_stored_call, resolve_call
-from aurora_mysql.sql.routines.compiled import CompiledProgram, StepKind, get_runner
-from aurora_mysql.sql.routines.flow import CursorUse, Declare, Task, Test
+from aurora_mysql.sql.result import CollatedText, ResultColumn, Value, add_collation
+from aurora_mysql.sql.routines.call import is_stored_call, resolve_call
+from aurora_mysql.sql.routines.compiled import CompiledProgram, StepKind
 from aurora_mysql.sql.routines.local_expressions import try_parse_local
-from aurora_mysql.sql.routines.nodes import Assign, Return, Sql
+from aurora_mysql.sql.routines.nodes import Assign, CursorUse, Declare, Return, Sql, Task, Test
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.value_rules import locking_subqueries
-from aurora_mysql.sql.routines.variable_scope import VariableScope
+from aurora_mysql.sql.routines.variable_scope import try_bind_parameters
 from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.transactions.statements import classify_native
-from aurora_mysql.sql.type_rules.result_coercion import find_converters
+from aurora_mysql.sql.type_rules.result_coercion import TEMPORAL_COLLATION, find_converters
+from aurora_mysql.sql.type_rules.types import from_column_type
 
 _CONTROLS: dict[str, native.Action] = {"BEGIN": "Begin", "COMMIT": "Commit"}
 #: The parser gives each assignment its own SET. A longer name gets a warning.
 _USER_ASSIGNMENT = re.compile(r"SET @(`?)(?P<name>[\w$.]{1,64})\1\s*:?=\s*(?P<source>.+)", re.DOTALL)
 _BYTES_PER_TOKEN = 200
+_TEMPORAL_TYPES = (WireType.DATE, WireType.DATETIME, WireType.TIMESTAMP, WireType.TIME)
+_MAX_TIME_DIGITS = 6
 #: The core invokes programs recursively on threads with small stacks, so Python makes the calls beyond this depth.
 _MAX_NATIVE_DEPTH = 16
 
@@ -129,34 +127,32 @@ class StepCompiler:
         return planned.part, target is not None and _list_documents(planned.columns, [target])[0]
 
     def _add_user_variables(self, statement: Statement) -> frozenset[str]:
-        names = list_user_variables(statement.tokens)
+        names = _list_user_variables(statement.tokens)
         self.user_variables |= names
         require(all(find_variable_type(self._ctx.user_variables.get(name)) for name in names), PythonReason.DATA_TYPE)
         return names
 
     async def _compile_user_assignment(self, name: str, source: str) -> ProgramStep:
         query = self._variables.build_query(source, None)
-        require_fixed_scale(query.tokens, self._variables)
+        _require_fixed_scale(query.tokens, self._variables)
         with locking_subqueries(self._ctx):
             part, columns, program = await self._plan(query)
         if program is not None and not (program.tables or program.functions):
             self.kind = "other"
-        target = describe_user_target(name, columns[0])
+        target = _describe_user_target(name, columns[0])
         if len(query.tokens) == 4 and 1 in query.literals:
             target["collation"] = None  # As in a plain SET, a literal by itself takes no collation.
         return _make_step({"Set": target}, part)
 
     async def _compile_cursor_use(self, use: CursorUse) -> ProgramStep:
-        if use.step.action == "OPEN":
+        if use.action == "OPEN":
             part, columns, _ = await self._plan(use.query)
             return _make_step({"Open": len(columns)}, part)._replace(columns=columns)
         assert self._variables.frame is not None
-        if any(name.startswith("@") for name in use.step.into):
+        if any(name.startswith("@") for name in use.into):
             # The collations of the columns could differ after the next OPEN.
             require(not any(token.startswith("@") for token in use.query.tokens), PythonReason.SESSION_STATE)
-        return _make_step(
-            self._describe_into(use.step.into, self._variables.frame.get_cursor_columns(use.number) or ())
-        )
+        return _make_step(self._describe_into(use.into, self._variables.frame.get_cursor_columns(use.number) or ()))
 
     def _describe_into(self, names: Sequence[str], columns: Sequence[ResultColumn]) -> native.Action:
         require(len(columns) == len(names), PythonReason.ERROR_OR_WARNING)
@@ -164,7 +160,7 @@ class StepCompiler:
         user_targets = []
         for at, (name, column) in enumerate(zip(names, columns, strict=True)):
             if name.startswith("@"):
-                user_targets.append((at, describe_user_target(name[1:].strip("`"), column)))
+                user_targets.append((at, _describe_user_target(name[1:].strip("`"), column)))
             else:
                 number, kind = self._resolve_target(("", name))
                 local_targets.append((at, (number, _list_documents([column], [kind])[0])))
@@ -181,7 +177,7 @@ class StepCompiler:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
             return _make_step(control)
         if any(name.startswith("@") for name in task.into):
-            require_fixed_scale(statement.tokens, self._variables)
+            _require_fixed_scale(statement.tokens, self._variables)
         part, columns, program = await self._plan(statement)
         if task.into or not columns:
             return _make_step(self._describe_into(task.into, columns) if task.into else "Write", part)
@@ -212,8 +208,7 @@ class StepCompiler:
                 part, is_json = await self._compile_value(argument.source, parameter.type)
                 parts.append(part)
                 inputs.append((number, is_json))
-        with enter_procedure(routine, ctx, self._planning.catalog):
-            callee = get_runner(self._services).programs.find(ctx, program)
+        callee = look_up_procedure(routine, self._services, ctx)
         self._add_callees([callee])
         self.kind = "other"  # Each statement of the procedure needs its own transaction.
         return _make_step({"Call": native.Arguments(inputs, outputs)}, *parts)._replace(callee=callee.native)
@@ -236,7 +231,7 @@ class StepCompiler:
         ctx, planning = self._ctx, self._planning
         changes_session = bool(statement.hints) and read_hints(statement).changes_session
         require(self._compiled.uses_tables and not changes_session, PythonReason.SESSION_STATE)
-        typed = VariableScope(self._mark, self._variables.rows is not None).try_bind_parameters(statement)
+        typed = try_bind_parameters(statement, self._mark, has_rows=self._variables.rows is not None)
         if typed is None:
             raise NotNativeError(PythonReason.DATA_TYPE)
         reads = self._add_user_variables(statement)
@@ -285,3 +280,33 @@ def _list_documents(columns: Sequence[ResultColumn], types: Sequence[ColumnType]
     require(len(columns) == len(types), PythonReason.ERROR_OR_WARNING)
     require(not find_converters(columns, [Column("", kind) for kind in types]), PythonReason.DATA_TYPE)
     return [column.type_code == WireType.JSON for column in columns]
+
+
+def _list_user_variables(tokens: Sequence[str]) -> frozenset[str]:
+    """Return the lower-case names. A name that is written as a string is missing, so its step is not compiled."""
+    names = (unquote(token[1:]).lower() for token in tokens if token[0] == "@" and token[1:2] not in ("", "@"))
+    return frozenset(filter(is_native_name, names))
+
+
+def _require_fixed_scale(tokens: Sequence[str], variables: Variables) -> None:
+    """Refuse a query if a local variable's value may decide the scale of a result, which a user variable keeps."""
+    words = [token.upper() for token in tokens]
+    for one in find_references(tokens, variables.names.get, has_rows=variables.rows is not None).names:
+        before = words[: one.span.start]
+        kind = variables.look_up(one.name)[0]
+        may_be_places = before[-1] == "," and ("ROUND" in before or "TRUNCATE" in before)
+        is_parsed = before[-2:] == ["UNIX_TIMESTAMP", "("] and kind is not None and from_column_type(kind).textual
+        require(not (may_be_places or is_parsed), PythonReason.LITERAL)
+
+
+def _describe_user_target(name: str, column: ResultColumn) -> native.UserTarget:
+    """Describe how a variable takes the values of `column`, or raise NotNativeError."""
+    require(is_native_name(name), PythonReason.TEXT)
+    text = add_collation("", TEMPORAL_COLLATION if column.type_code in _TEMPORAL_TYPES else column.source_collation)
+    return {
+        "name": name,
+        "collation": text.collation if isinstance(text, CollatedText) else None,
+        "digits": min(column.decimals, _MAX_TIME_DIGITS),
+        "is_json": column.type_code == WireType.JSON,
+        "is_decimal": column.type_code == WireType.NEWDECIMAL,
+    }
