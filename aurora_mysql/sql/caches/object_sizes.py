@@ -49,21 +49,24 @@ _LEAVES = frozenset((str, int, bool, types.NoneType))
 _MAX_OBJECTS = 500_000
 
 
-def measure(root: object, services: InstanceServices | None = None, *, excluded: Collection[object] = ()) -> int:
-    """Return the size in bytes. A plan needs `services`, as in :func:`detach_and_measure`."""
-    return _walk(root, None, services, set(map(id, excluded)))
-
-
 def detach_and_measure(plan: object, pinned: Collection[int], services: InstanceServices) -> int:
     """Prepare a plan for caching and return its size in bytes.
 
     Syntax tree nodes in the plan are detached from their parents, and their literals are cleared unless they are in
     `pinned`. The members of `services` are skipped: they lead to the whole instance, including other plans' literals.
     """
-    return _walk(plan, pinned, services, set())
+    return measure(plan, services, pinned=pinned)
 
 
-def _walk(root: object, pinned: Collection[int] | None, services: InstanceServices | None, seen: set[int]) -> int:
+def measure(
+    root: object,
+    services: InstanceServices | None = None,
+    *,
+    excluded: Collection[object] = (),
+    pinned: Collection[int] | None = None,
+) -> int:
+    """Return the size in bytes. A plan needs `services`. See :func:`detach_and_measure` for that and for `pinned`."""
+    seen = set(map(id, excluded))
     if services is not None:
         seen.update(map(id, vars(services).values()), map(id, vars(services.engine).values()))
     level: list[Any] = [root]

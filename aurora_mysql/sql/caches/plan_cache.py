@@ -11,6 +11,8 @@ from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
 
+#: The most plans with one key.
+_MAX_VARIANTS = 64
 #: The most plans that differ only in the spelling of their result columns' names.
 _MAX_SPELLINGS = 8
 #: The memory of a `CachedPlan` itself, with its sets and its key.
@@ -30,10 +32,9 @@ class PlanCache:
     """Maps a key, which has a statement without its literals, to the variants of the plan. A variant is
     selected by the values of the pinned parameters, the sizes of the sized ones, and the spelling of names."""
 
-    def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
-        self._variants = variants
+    def __init__(self, memory: CacheBudget) -> None:
         self._entries: BudgetedCache[PlanKey, _Variants] = BudgetedCache(memory, lambda entry: entry.plans.values())
-        self.hits = self.misses = 0
+        self.misses = 0
 
     def get(
         self,
@@ -56,7 +57,6 @@ class PlanCache:
                 is_shadowed = temporary and not cached.dependencies.matches_temporary(temporary)
                 has_spelling = cached.spelling is None or (statement is not None and cached.spelling.matches(statement))
                 if has_spelling and not is_shadowed:
-                    self.hits += 1
                     cached.note_use(self._entries.memory)
                     return cached
                 slot += 1
@@ -85,7 +85,7 @@ class PlanCache:
             # The existing variants were stored under keys without these parameters.
             entry.pinned, entry.sized = all_pinned, all_sized
             entry.plans.clear()
-        if len(entry.plans) >= self._variants:
+        if len(entry.plans) >= _MAX_VARIANTS:
             entry.plans.pop(next(iter(entry.plans)))
         variant, slot = make_variant_key(entry.pinned, entry.sized, params), 0
         while slot < _MAX_SPELLINGS - 1 and entry.plans.get((variant, slot), plan).spelling != plan.spelling:

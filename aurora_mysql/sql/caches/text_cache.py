@@ -73,6 +73,8 @@ class KnownStatement:
 
 def find_hex_cells(found: Cut, lifted: Sequence[Value]) -> tuple[int, ...]:
     """Return the positions of the hexadecimal literals in a text that its fingerprint has as bytes."""
+    if "x" not in found.key[1::2]:
+        return ()
     pairs = enumerate(zip(found.key[1::2], [value for value in lifted if value is not None], strict=False))
     return tuple([at for at, (kind, value) in pairs if kind == "x" and isinstance(value, BytesLiteral)])
 
@@ -142,10 +144,10 @@ class KnownStatements:
         known = self._plans.get((key, environment))
         if known is None:
             return None
-        if known.found is not None and not known.found.dependencies.is_current():
-            self._plans.remove((key, environment))
-            return None
         if known.found is not None:
+            if not known.found.dependencies.is_current():
+                self._plans.remove((key, environment))
+                return None
             known.found.note_use(self._plans.memory)
         self.hits += 1
         return known

@@ -44,7 +44,7 @@ class Dependencies:
 
     def look_up(self, catalog: Catalog, attribute: str, key: Hashable = None) -> object:
         """Return an attribute of `catalog`, or its entry for `key`, and depend on the result."""
-        result = _read(catalog, attribute, key)
+        result = getattr(catalog, attribute) if key is None else getattr(catalog, attribute).get(key)
         earlier = self.found.setdefault((attribute, key), result)
         if earlier is not result and not _is_same(earlier, result):
             self.expire()  # the parts of the plan have seen different definitions
@@ -103,8 +103,8 @@ class Dependencies:
             return True
         self._is_expired = not (
             self.matches_catalog(catalog)
-            and all(engine.irregular_values.get(table_id) == kinds for table_id, kinds in self._irregular.items())
-            and all(part.is_current() for part in self._parts)
+            and list(map(engine.irregular_values.get, self._irregular)) == list(self._irregular.values())
+            and all(map(Dependencies.is_current, self._parts))
         )
         self._checked_catalog = weakref.ref(catalog)
         self._checked_values = values
@@ -114,12 +114,11 @@ class Dependencies:
         """Return True if the plan's own lookups have the same results in `catalog`."""
         if self._needs_same_catalog is not None and self._needs_same_catalog() is not catalog:
             return False
-        return all(_is_same(_read(catalog, *lookup), result) for lookup, result in self.found.items())
-
-
-def _read(catalog: Catalog, attribute: str, key: Hashable) -> object:
-    value = getattr(catalog, attribute)
-    return value if key is None else value.get(key)
+        for (attribute, key), earlier in self.found.items():
+            result = getattr(catalog, attribute) if key is None else getattr(catalog, attribute).get(key)
+            if result is not earlier and not _is_same(result, earlier):
+                return False
+        return True
 
 
 def _is_same(left: object, right: object) -> bool:

@@ -90,12 +90,8 @@ def _read_comment(hints: Hints, comment: str, statement: Statement, index: int) 
             _add_assignment(hints, assignment)
         elif name == "MAX_EXECUTION_TIME" and _MILLISECONDS.fullmatch(argument):
             if not _follows_main_select(statement, index):
-                hints.warnings.append(
-                    (
-                        ER.WARN_UNSUPPORTED_MAX_EXECUTION_TIME,
-                        "The MAX_EXECUTION_TIME hint applies only to a top-level SELECT",
-                    )
-                )
+                message = "The MAX_EXECUTION_TIME hint applies only to a top-level SELECT"
+                hints.warnings.append((ER.WARN_UNSUPPORTED_MAX_EXECUTION_TIME, message))
             elif hints.time_limit_ms is None:
                 hints.time_limit_ms = int(argument) or None
         elif name == "RESOURCE_GROUP":

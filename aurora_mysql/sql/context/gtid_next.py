@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.gtid_tags import MAX_TAGS, read_tag_numbers
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_rules import is_in_function_or_trigger, is_in_transaction
+from aurora_mysql.sql.context.variable_rules import is_in_transaction
 from aurora_mysql.util.formats import Format
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ def validate_gtid_next(value: str, ctx: SessionContext, engine: Engine) -> str:
     """Return the value to store. Raises 1765 or 1766 if a transaction has begun, and 1774 or 1235 for a bad tag."""
     has_tag = requests_tag(value, engine.catalog)
     if has_tag or get_session_tag(ctx, engine.catalog):
-        if is_in_function_or_trigger(ctx):
+        if ctx.is_in_substatement:
             raise mysql_error(ER.VARIABLE_NOT_SETTABLE_IN_SF_OR_TRIGGER, "gtid_next")
         if is_in_transaction(ctx):
             raise mysql_error(ER.VARIABLE_NOT_SETTABLE_IN_TRANSACTION, "gtid_next")

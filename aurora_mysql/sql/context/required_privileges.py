@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.model import View
@@ -22,8 +23,7 @@ ANY_DML_PRIVILEGE = "SELECT|INSERT|UPDATE|DELETE"
 ANY_TABLE_PRIVILEGE = f"{ANY_DML_PRIVILEGE}|CREATE|DROP|REFERENCES|INDEX|ALTER|CREATE VIEW|SHOW VIEW|TRIGGER"
 
 
-@dataclass(frozen=True, slots=True)
-class SecurityContext:
+class SecurityContext(NamedTuple):
     """The security context of an access: a definer's `account`, or None for the invoker. A privilege missing inside
     `view` is reported as an error about that view only."""
 
@@ -113,13 +113,9 @@ _SECURITY_CTX = MetaKey[SecurityContext]("actor")
 _TARGET = MetaKey[bool]("target")
 _METADATA_ONLY = MetaKey[bool]("shown")
 
-
-def get_security_context(node: Node) -> SecurityContext | None:
-    return _SECURITY_CTX.get(node)
-
-
-def set_security_context(node: Node, security_ctx: SecurityContext) -> None:
-    _SECURITY_CTX.set(node, security_ctx)
+get_security_context = _SECURITY_CTX.get
+set_security_context = _SECURITY_CTX.set
+is_target = _TARGET.is_on
 
 
 def mark_metadata_only(node: Node) -> None:
@@ -135,7 +131,3 @@ def read_privilege(node: Node) -> str:
 def mark_target(node: Node) -> None:
     """Mark `node` as a table that the statement writes, and whose privileges are already recorded."""
     _TARGET.set(node, True)
-
-
-def is_target(node: Node) -> bool:
-    return _TARGET.is_on(node)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.engine_versions import EngineVersion
-from aurora_mysql.catalog.model import Catalog, ColumnType
+from aurora_mysql.catalog.model import Catalog, ColumnType, Table
 from aurora_mysql.catalog.name_case import FOLDED_NAME_COLLATION
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.engine.transaction.cardinality import Cardinalities
@@ -31,7 +31,6 @@ from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.storage.buckets.access import BucketAccess
 
 if TYPE_CHECKING:
-    from aurora_mysql.catalog.model import Table
     from aurora_mysql.engine.engine import Engine
     from aurora_mysql.engine.transaction.transaction import Transaction
     from aurora_mysql.sql.context.binary_log import BinaryLog
@@ -143,9 +142,9 @@ class SystemTable:
 
     def scan(self, ctx: SessionContext, services: InstanceServices, object_filter: ObjectFilter) -> list[Row]:
         """Return all rows that match the filter, and possibly others."""
-        return (
-            self.rows(ctx, services) if self.filtered_rows is None else self.filtered_rows(ctx, services, object_filter)
-        )
+        if self.filtered_rows is None:
+            return self.rows(ctx, services)
+        return self.filtered_rows(ctx, services, object_filter)
 
 
 @dataclass(frozen=True, eq=False)
@@ -226,7 +225,7 @@ class InstanceServices:
 
     def __post_init__(self) -> None:
         self.logins = LoginControls(self.variables.global_value)
-        self.processes.get_engine_version = lambda: self.engine_version
+        self.processes.get_engine_version = lambda: self.engine.catalog.engine_version
         self.native_statistics = NativeStatistics(
             self.engine, self.status, self.times, self.statements, self.digests, self.shapes
         )
@@ -243,7 +242,7 @@ class InstanceServices:
 
     @property
     def system_tables(self) -> SystemTables:
-        return self.system_tables_by_version[self.engine_version]
+        return self.system_tables_by_version[self.engine.catalog.engine_version]
 
     @property
     def active_binlog(self) -> BinaryLog | None:

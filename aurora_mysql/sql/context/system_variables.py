@@ -321,7 +321,7 @@ class SystemVariables:
             if database is not None:
                 return database.charset if name == "character_set_database" else database.collation
             return self._globals[name]
-        return self.session_value(name, ctx)
+        return ctx.get_variable(name)
 
     def all(self, scope: str, ctx: SessionContext) -> Iterator[tuple[str, Value]]:
         """Yield (name, value) for every variable that has `scope` ('GLOBAL' or 'SESSION')."""
@@ -332,7 +332,7 @@ class SystemVariables:
             if name in self._computed:
                 continue
             if scope == "SESSION" and variable.scope != "global":
-                yield name, ctx.autocommit if name == "autocommit" else self.session_value(name, ctx)
+                yield name, ctx.autocommit if name == "autocommit" else ctx.get_variable(name)
             elif variable.scope != "session":
                 yield name, self._globals[name]
 
@@ -362,13 +362,9 @@ class SystemVariables:
         """
         self._load_persisted()
         variable = self._definitions.get(name)
-        if variable is None:
-            raise (
-                mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "read only")
-                if name in self._computed
-                else mysql_error(ER.UNKNOWN_SYSTEM_VARIABLE, name)
-            )
-        if not variable.dynamic:
+        if variable is None and name not in self._computed:
+            raise mysql_error(ER.UNKNOWN_SYSTEM_VARIABLE, name)
+        if variable is None or not variable.dynamic:
             raise mysql_error(ER.INCORRECT_GLOBAL_LOCAL_VAR, name, "read only")
         if scope == "global" and variable.scope == "session":
             raise mysql_error(ER.LOCAL_VARIABLE, name)
@@ -444,11 +440,8 @@ def _merge_switches(text: str, current: str, default: str, warn: Warn) -> str:
         if name in defaults and state in ("on", "off", "default"):
             switches[name] = defaults[name] if state == "default" else state
         elif name != "default":
-            warn(
-                "Warning",
-                ER.WRONG_VALUE_FOR_VAR,
-                mysql_error(ER.WRONG_VALUE_FOR_VAR, "optimizer_switch", f"{name}={state}"[:200]).message,
-            )
+            error = mysql_error(ER.WRONG_VALUE_FOR_VAR, "optimizer_switch", f"{name}={state}"[:200])
+            warn("Warning", error.errno, error.message)
     return ",".join(f"{name}={state}" for name, state in switches.items())
 
 

@@ -48,42 +48,37 @@ class _TrackedCatalog:
     def __getattr__(self, name: str) -> object:
         if name in _MAPPINGS:
             return _TrackedMapping(self, name)
-        catalog = self._get_catalog()
+        catalog = self.get_source()
         if name not in _CLUSTER_PROPERTIES:  # those are a part of every cache key
             self.dependencies.add_catalog(catalog)
         return getattr(catalog, name)
 
-    def look_up(self, attribute: str, key: Hashable) -> object:
-        dependencies = self.dependencies
-        if self.temporary is not None and attribute in _SHADOWED_MAPPINGS:
-            table = dependencies.look_up_temporary(self.temporary, cast("tuple[str, str]", key))
-            if table is not None:
-                return table if attribute == "tables" else None
-        if not isinstance(self.source, Catalog) and (attribute, key) in dependencies.found:
-            return dependencies.found[attribute, key]
-        return dependencies.look_up(self._get_catalog(), attribute, key)
-
-    def list_keys(self, attribute: str) -> list[Hashable]:
-        keys = list(cast("Mapping[Hashable, object]", self.dependencies.look_up(self._get_catalog(), attribute)))
-        if not self.temporary or attribute not in _SHADOWED_MAPPINGS:
-            return keys
-        return [key for key in dict.fromkeys((*keys, *self.temporary)) if self.look_up(attribute, key) is not None]
-
-    def _get_catalog(self) -> Catalog:
+    def get_source(self) -> Catalog:
         return self.source if isinstance(self.source, Catalog) else self.source.catalog
 
 
 class _TrackedMapping(Mapping[Hashable, object]):
     """One mapping of the catalog. Iterating over it, or testing whether it is empty, depends on all its entries."""
 
-    __slots__ = ("_attribute", "_catalog")
+    __slots__ = ("_attribute", "_proxy")
 
-    def __init__(self, catalog: _TrackedCatalog, attribute: str) -> None:
-        self._catalog = catalog
+    def __init__(self, proxy: _TrackedCatalog, attribute: str) -> None:
+        self._proxy = proxy
         self._attribute = attribute
 
-    def get(self, key: Hashable, default: Any = None) -> Any:
-        found = self._catalog.look_up(self._attribute, key)
+    def get(self, key: Any, default: Any = None) -> Any:
+        proxy, attribute = self._proxy, self._attribute
+        dependencies = proxy.dependencies
+        if proxy.temporary is not None and attribute in _SHADOWED_MAPPINGS:
+            table = dependencies.look_up_temporary(proxy.temporary, key)
+            if table is not None:
+                return table if attribute == "tables" else default
+        if isinstance(proxy.source, Catalog):
+            found = dependencies.look_up(proxy.source, attribute, key)
+        elif (attribute, key) in dependencies.found:
+            found = dependencies.found[attribute, key]
+        else:
+            found = dependencies.look_up(proxy.source.catalog, attribute, key)
         return default if found is None else found
 
     def __getitem__(self, key: Hashable) -> object:
@@ -92,7 +87,14 @@ class _TrackedMapping(Mapping[Hashable, object]):
         return found
 
     def __iter__(self) -> Iterator[Hashable]:
-        return iter(self._catalog.list_keys(self._attribute))
+        return iter(self._list_keys())
 
     def __len__(self) -> int:
-        return len(self._catalog.list_keys(self._attribute))
+        return len(self._list_keys())
+
+    def _list_keys(self) -> list[Hashable]:
+        proxy = self._proxy
+        keys = list(cast("Mapping[Hashable, object]", proxy.dependencies.look_up(proxy.get_source(), self._attribute)))
+        if not proxy.temporary or self._attribute not in _SHADOWED_MAPPINGS:
+            return keys
+        return [key for key in dict.fromkeys((*keys, *proxy.temporary)) if self.get(key) is not None]

@@ -17,13 +17,9 @@ def is_in_transaction(ctx: SessionContext) -> bool:
     return ctx.xa is not None or ctx.autocommit or transaction.uses_tables or transaction.has_writes
 
 
-def is_in_function_or_trigger(ctx: SessionContext) -> bool:
-    return any(kind in ("FUNCTION", "TRIGGER") for kind, _, _ in ctx.call_stack.programs)
-
-
 def check_changeable(name: str, ctx: SessionContext) -> None:
     """Raise MySQL's error if a change at this point could commit or log only a part of a statement or transaction."""
-    if name in ("sql_log_bin", "autocommit") and is_in_function_or_trigger(ctx):
+    if name in ("sql_log_bin", "autocommit") and ctx.is_in_substatement:
         raise mysql_error(
             ER.STORED_FUNCTION_PREVENTS_SWITCH_SQL_LOG_BIN if name == "sql_log_bin" else ER.SP_CANT_SET_AUTOCOMMIT
         )

@@ -17,7 +17,7 @@ from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.stored_programs import Event
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined, run_as
 from aurora_mysql.sql.context.session import SessionContext
@@ -328,5 +328,5 @@ class EventScheduler:
                 if services.engine.catalog.events.get(key) is event:  # it may have changed during the wait
                     await services.engine.schema.commit(ctx, CatalogDelta(events={key: replacement}), ())
         except MySQLError as error:
-            if error.errno != mysql_error(ER.READ_ONLY_MODE).errno:
+            if error.errno != ER.READ_ONLY_MODE:
                 raise

@@ -224,9 +224,7 @@ class NativeStatements:
         """Return the key of the variant for these literals or bound values."""
         if key in self.compiled:
             return key
-        return self._add_sizes(self._text_cache.refine(key, self._environment, values), values)
-
-    def _add_sizes(self, key: Key, values: Sequence[Value]) -> Key:
+        key = self._text_cache.refine(key, self._environment, values)
         selector = self._selectors.get(key)
         return key if selector is None else _SizedKey(selector.refine(key, values))
 
@@ -250,7 +248,7 @@ class NativeStatements:
                 statement, wanted = self._build(ctx, known, parsed, source, values, links)
             if wanted is not None and not isinstance(key, _SizedKey):
                 selector = self._selectors[key] = wanted
-                key = self._add_sizes(key, values if isinstance(source, str) else source.values(values))
+                key = _SizedKey(wanted.refine(key, values if isinstance(source, str) else source.values(values)))
         except NotNativeError as error:
             statement = error.reason
         except MySQLError:

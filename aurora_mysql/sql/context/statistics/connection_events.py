@@ -62,15 +62,5 @@ class ConnectionEvents:
 
     def _report(self, operation: str, ctx: SessionContext) -> None:
         if self.consumer is not None:
-            self.consumer(
-                ConnectionEvent(
-                    operation,
-                    time.time(),
-                    ctx.connection_id,
-                    ctx.client.login_user,
-                    ctx.client.login_host,
-                    ctx.database,
-                    0,
-                    ctx.client.tls,
-                )
-            )
+            session = ctx.connection_id, ctx.client.login_user, ctx.client.login_host, ctx.database
+            self.consumer(ConnectionEvent(operation, time.time(), *session, is_tls=ctx.client.tls))

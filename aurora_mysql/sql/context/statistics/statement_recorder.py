@@ -111,16 +111,17 @@ class StatementRecorder:
         if record.duckdb_reason is not None:
             self.duckdb_counts[record.duckdb_reason] += 1
         keep_last_statement(ctx, record)
-        self._publish(record, self._consumers if record.latency_s <= ctx.long_query_time_s else self._count_slow())
+        self._publish(record, ctx.long_query_time_s)
 
     def add(self, record: StatementRecord, long_query_time_s: float) -> None:
         """Number and pass on the record of a native statement."""
         self._query_id += 1
-        consumers = self._consumers if record.latency_s <= long_query_time_s else self._count_slow()
-        self._publish(record._replace(query_id=self._query_id), consumers)
+        self._publish(record._replace(query_id=self._query_id), long_query_time_s)
 
-    def _publish(self, record: StatementRecord, consumers: tuple[Consumer, ...]) -> None:
-        _deliver(record, consumers)
+    def _publish(self, record: StatementRecord, long_query_time_s: float) -> None:
+        is_slow = record.latency_s > long_query_time_s
+        self.slow_count += is_slow
+        _deliver(record, self._consumers + self._slow_consumers if is_slow else self._consumers)
         if self._batch_consumers:
             self._batch.append(record)
             if len(self._batch) >= _BATCH_RECORDS or record.size_bytes > _MAX_BATCHED_BYTES:
@@ -135,11 +136,6 @@ class StatementRecorder:
         batch, self._batch = self._batch, []
         for record in batch:
             _deliver(record, self._batch_consumers)
-
-    def _count_slow(self) -> tuple[Consumer, ...]:
-        """Count a slow statement and return the consumers of its record."""
-        self.slow_count += 1
-        return self._consumers + self._slow_consumers
 
 
 def describe_running(ctx: SessionContext, running: RunningStatement, query_id: int = 0) -> StatementRecord:

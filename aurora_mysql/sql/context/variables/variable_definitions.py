@@ -11,8 +11,7 @@ from typing import Any, Literal
 from aurora_mysql import __version__
 from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION, MYSQL_80, MYSQL_84, EngineVersion
 from aurora_mysql.catalog.model import VariableValue
-from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE, VariableFields
-from aurora_mysql.sql.context.variables.read_only_variables import FIXED
+from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE, VariableFields, parse_table
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED
 
 Scope = Literal["global", "session", "both"]
@@ -404,7 +403,46 @@ HINTABLE = frozenset(
      "sql_select_limit", "time_zone", "timestamp", "tmp_table_size", "unique_checks", "updatable_views_with_limit",
      "use_secondary_engine", "windowing_use_high_precision", "set_operations_buffer_size")
 )  # fmt: skip
-VARIABLES |= {name: _fixed(fields["default"]) for name, fields in FIXED.items()}
+#: Read-only variables that applications and monitoring tools query. Each has this server's real value, or MySQL 8.0's
+#: default if the feature does not exist here.
+_FIXED = parse_table("""
+    admin_port 33062
+    basedir /
+    bind_address *
+    disabled_storage_engines
+    expire_logs_days 0
+    general_log_file
+    have_compress YES
+    have_dynamic_loading NO
+    have_geometry YES
+    have_rtree_keys NO
+    have_statement_timeout YES
+    innodb_buffer_pool_instances 1
+    innodb_doublewrite ON
+    innodb_flush_method O_DIRECT
+    innodb_log_buffer_size 16777216
+    innodb_log_file_size 50331648
+    innodb_log_files_in_group 2
+    innodb_read_io_threads 4
+    innodb_write_io_threads 4
+    large_pages OFF
+    log_error stderr
+    log_replica_updates OFF
+    log_slave_updates OFF
+    open_files_limit 1048576
+    partial_revokes OFF
+    pid_file
+    relay_log
+    skip_external_locking ON
+    skip_name_resolve ON
+    slow_query_log_file
+    ssl_ca
+    ssl_cert
+    ssl_key
+    thread_handling one-thread-per-connection
+    tmpdir /tmp
+""")
+VARIABLES |= {name: _fixed(fields["default"]) for name, fields in _FIXED.items()}
 VARIABLES |= define_static(HARMLESS, TUNING) | define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE)
 
 

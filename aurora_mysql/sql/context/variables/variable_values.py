@@ -38,7 +38,7 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
             return None
         raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
     if name == "sql_mode":
-        return _sql_mode(value)
+        return str(decode_sql_mode(value) if isinstance(value, int) else parse_sql_mode(str(value)))
     if name == "time_zone":
         return _time_zone(value)
     if name == "lc_time_names":
@@ -57,15 +57,12 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
         return _charset(name, value)
     if not isinstance(value, str):
         raise mysql_error(ER.WRONG_TYPE_FOR_VAR, name)
-    if name == "server_audit_events":
-        if (events := try_normalize_audit_events(value)) is None:
-            raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
-        return events
-    if name in OFFERED:
-        if (names := try_normalize_tls_list(name, value)) is None:
-            raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
-        return names
-    return value
+    if name != "server_audit_events" and name not in OFFERED:
+        return value
+    normalized = try_normalize_tls_list(name, value) if name in OFFERED else try_normalize_audit_events(value)
+    if normalized is None:
+        raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
+    return normalized
 
 
 def _boolean(name: str, value: Value) -> bool:
@@ -103,10 +100,6 @@ def _choice(name: str, choices: tuple[str, ...], value: Value) -> str:
         if str(value).upper().replace(" ", "-") == choice.upper().replace(" ", "-"):
             return choice
     raise mysql_error(ER.WRONG_VALUE_FOR_VAR, name, value)
-
-
-def _sql_mode(value: Value) -> str:
-    return str(decode_sql_mode(value) if isinstance(value, int) else parse_sql_mode(str(value)))
 
 
 def _locale(name: str, value: Value) -> str:

@@ -27,7 +27,7 @@ SOURCE = Path(aurora_mysql.__file__).parent
 MANUAL = (SOURCE.parent / "docs/reference/variables.md").read_text()
 HEADINGS = {Effect.APPLIED: "take effect", Effect.IGNORED: "give a warning"}
 #: Files that name variables without acting on their values.
-DECLARATIONS = ("variable_definitions.py", "read_only_variables.py", "variable_values.py", "sql_mode.py")
+DECLARATIONS = ("variable_definitions.py", "variable_values.py", "sql_mode.py")
 #: Values other than the default, for text variables that don't accept any word.
 OTHER_VALUES = {
     "character_set_database": "latin1", "character_set_filesystem": "latin1", "collation_database": "latin1_bin",
