@@ -6,20 +6,23 @@ import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.accounts import Grant, parse_routine_level
+from aurora_mysql.catalog.accounts import Grant
 from aurora_mysql.catalog.engine_versions import MYSQL_80
 from aurora_mysql.catalog.model import Catalog
-from aurora_mysql.errors import ER, MySQLError, mysql_error
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
 from aurora_mysql.sql.access.privileges import (
     ALL,
     DYNAMIC_PRIVILEGES,
     Account,
+    access_denied_error,
     accounts_of,
     grantable_privileges,
     grants_of,
+    has_global_privilege,
     has_privilege,
     list_dynamic_privileges,
+    name_client,
     privileges_at_level,
     privileges_of,
     translate_privileges,
@@ -57,13 +60,9 @@ def is_system_account(catalog: Catalog, account: Account) -> bool:
     return has_privilege(catalog, frozenset((account,)), SYSTEM_USER, "", "")
 
 
-def is_system_session(catalog: Catalog, ctx: SessionContext) -> bool:
-    return has_privilege(catalog, accounts_of(catalog, ctx), SYSTEM_USER, "", "")
-
-
 def check_system_accounts(catalog: Catalog, ctx: SessionContext, accounts: Iterable[Account]) -> None:
     """Raise 1227 if one of `accounts` has SYSTEM_USER and the session does not."""
-    if not is_system_session(catalog, ctx) and any(is_system_account(catalog, account) for account in accounts):
+    if not has_global_privilege(catalog, ctx, SYSTEM_USER) and any(is_system_account(catalog, one) for one in accounts):
         raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, SYSTEM_USER)
 
 
@@ -82,13 +81,12 @@ def check_definers(catalog: Catalog, ctx: SessionContext, operation: str, accoun
     definers += [(event.creation.definer, "an event") for event in catalog.events.values()]
     named = {f"{user}@{host}": (user, host) for user, host in accounts}
     affected = [(named[definer], kind) for definer, kind in dict.fromkeys(definers) if definer in named]
-    if affected and not has_privilege(catalog, accounts_of(catalog, ctx), "ALLOW_NONEXISTENT_DEFINER", "", ""):
+    if affected and not has_global_privilege(catalog, ctx, "ALLOW_NONEXISTENT_DEFINER"):
         account, kind = affected[0]
         raise mysql_error(ER.CANNOT_USER_REFERENCED_AS_DEFINER, operation, *account, kind)
     for account, kind in affected:
-        ctx.warn(
-            "Warning", ER.USER_REFERENCED_AS_DEFINER, mysql_error(ER.USER_REFERENCED_AS_DEFINER, *account, kind).message
-        )
+        warning = mysql_error(ER.USER_REFERENCED_AS_DEFINER, *account, kind)
+        ctx.warn("Warning", warning.errno, warning.message)
 
 
 # -- grant option --
@@ -151,31 +149,10 @@ def check_grant_option(
         return
     missing = sorted(names - dynamic - held) or ([] if option else ["GRANT"])
     if missing:
-        raise _access_denied_error(ctx, missing[0], database, table)
+        raise access_denied_error(name_client(ctx), missing[0], database, table)
     column_grants = {(name, column.lower()) for grant in grants for name, column in grant.columns}
     for name, column in sorted(requested.columns):
         if name not in held and (name, column.lower()) not in column_grants:
             if any(other == name for other, _ in column_grants):
-                raise mysql_error(
-                    ER.COLUMNACCESS_DENIED_ERROR,
-                    name,
-                    ctx.user.user,
-                    ctx.client.login_host or ctx.user.host,
-                    column,
-                    table,
-                )
-            raise _access_denied_error(ctx, name, database, table)
-
-
-def _access_denied_error(ctx: SessionContext, privilege: str, database: str, table: str) -> MySQLError:
-    user, host = ctx.user.user, ctx.client.login_host or ctx.user.host
-    routine = parse_routine_level(table)
-    if routine is not None:
-        return mysql_error(ER.PROCACCESS_DENIED_ERROR, privilege.lower(), user, host, f"{database}.{routine[1]}")
-    if table:
-        return mysql_error(ER.TABLEACCESS_DENIED_ERROR, privilege, user, host, table)
-    return (
-        mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
-        if database
-        else mysql_error(ER.ACCESS_DENIED_ERROR, user, host, "YES")
-    )
+                raise mysql_error(ER.COLUMNACCESS_DENIED_ERROR, name, *name_client(ctx), column, table)
+            raise access_denied_error(name_client(ctx), name, database, table)

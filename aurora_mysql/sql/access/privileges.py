@@ -224,6 +224,15 @@ def has_privilege(catalog: Catalog, accounts: frozenset[Account], privilege: str
     return False
 
 
+def has_global_privilege(catalog: Catalog, ctx: SessionContext, privilege: str) -> bool:
+    return has_privilege(catalog, accounts_of(catalog, ctx), privilege, "", "")
+
+
+def name_client(ctx: SessionContext) -> Account:
+    """Return the user and host by which errors name the session."""
+    return ctx.user.user, ctx.client.login_host or ctx.user.host
+
+
 def _is_public(database: str, table: str) -> bool:
     """Return True for tables that every account may read, because they filter their rows by privilege."""
     name = database.lower()
@@ -264,8 +273,9 @@ def check_required(catalog: Catalog, ctx: SessionContext, needs: Iterable[Contex
         if definer is not None and definer not in catalog.users:
             if need.security_ctx.view is None or has_privilege(catalog, own, "SUPER", "", ""):
                 raise mysql_error(ER.NO_SUCH_USER, *definer)
-            raise mysql_error(ER.ACCESS_DENIED_ERROR, user.user, ctx.client.login_host or user.host, "YES")
-        accounts = own if definer is None else _accounts_of_definer(catalog, definer)
+            raise mysql_error(ER.ACCESS_DENIED_ERROR, *name_client(ctx), "YES")
+        # A definer has the privileges of its default roles.
+        accounts = own if definer is None else _with_roles(catalog, definer, catalog.users[definer].default_roles)
         error = _find_privilege_error(catalog, ctx, accounts, need)
         if error is not None:
             raise error if need.security_ctx.view is None else mysql_error(ER.VIEW_INVALID, *need.security_ctx.view)
@@ -303,17 +313,12 @@ def check_after_planning(catalog: Catalog, ctx: SessionContext, needs: RequiredP
     check_required(catalog, ctx, needs.collect())
 
 
-def _accounts_of_definer(catalog: Catalog, definer: Account) -> frozenset[Account]:
-    """Return the accounts whose grants apply in a definer's context: the definer and its default roles."""
-    return _with_roles(catalog, definer, catalog.users[definer].default_roles)
-
-
 def _find_privilege_error(
     catalog: Catalog, ctx: SessionContext, accounts: frozenset[Account], needs: ContextPrivileges
 ) -> MySQLError | None:
     """Return the error for the first requirement that `accounts` don't meet, or None. A table privilege covers all
     columns. A privilege on any one column is enough to count rows."""
-    user, host = needs.security_ctx.account or (ctx.user.user, ctx.client.login_host or ctx.user.host)
+    user, host = needs.security_ctx.account or name_client(ctx)
     column_error: MySQLError | None = None
     for need in sorted(needs.privileges | needs.columns.keys(), key=lambda need: _order(need, needs)):
         privilege, database, table = need
@@ -321,11 +326,8 @@ def _find_privilege_error(
             return mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
         if has_privilege(catalog, accounts, *need):
             continue
-        routine = parse_routine_level(table)
-        if routine is not None:
-            return column_error or mysql_error(
-                ER.PROCACCESS_DENIED_ERROR, privilege.lower(), user, host, f"{database}.{routine[1]}"
-            )
+        if parse_routine_level(table) is not None:
+            return column_error or access_denied_error((user, host), *need)
         # A foreign key needs REFERENCES on the whole parent table; column-level grants are not honoured yet.
         granted_columns = privileged_columns(catalog, accounts, *need) if table and privilege != "REFERENCES" else set()
         names = needs.columns.get(need, _NONE)
@@ -333,10 +335,8 @@ def _find_privilege_error(
         label = "ANY" if "|" in privilege else privilege
         if (table and not granted_columns and need in needs.privileges) or (missing and STARRED in names):
             return mysql_error(ER.TABLEACCESS_DENIED_ERROR, label, user, host, table)
-        if missing:
-            column_error = column_error or mysql_error(
-                ER.COLUMNACCESS_DENIED_ERROR, label, user, host, missing[0], table
-            )
+        if missing and column_error is None:
+            column_error = mysql_error(ER.COLUMNACCESS_DENIED_ERROR, label, user, host, missing[0], table)
         if table:
             continue
         if database and privilege not in DATABASE_PRIVILEGES:
@@ -345,6 +345,17 @@ def _find_privilege_error(
             return mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
         return mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, _describe_alternatives(privilege))
     return column_error
+
+
+def access_denied_error(account: Account, privilege: str, database: str, table: str) -> MySQLError:
+    """Return error 1370, 1142, 1044 or 1045, by the level at which `account` lacks a privilege."""
+    if (routine := parse_routine_level(table)) is not None:
+        return mysql_error(ER.PROCACCESS_DENIED_ERROR, privilege.lower(), *account, f"{database}.{routine[1]}")
+    if table:
+        return mysql_error(ER.TABLEACCESS_DENIED_ERROR, privilege, *account, table)
+    if database:
+        return mysql_error(ER.DBACCESS_DENIED_ERROR, *account, database)
+    return mysql_error(ER.ACCESS_DENIED_ERROR, *account, "YES")
 
 
 def _describe_alternatives(privilege: str) -> str:

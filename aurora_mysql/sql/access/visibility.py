@@ -13,7 +13,7 @@ from aurora_mysql.sql.access.privileges import (
     TABLE_PRIVILEGES,
     accounts_of,
     grants_of,
-    has_privilege,
+    has_global_privilege,
     privileges_of,
 )
 from aurora_mysql.sql.context.session import SessionContext
@@ -53,12 +53,9 @@ class Visibility:
         if privileges is None:
             matching = (held for name, held in self._patterns if name == database or matches_exactly(name, database))
             privileges = self._by_database[database] = self._global.union(*matching)
-        grants = self._objects.get((database, table)) if table else None
-        return (
-            privileges
-            if grants is None
-            else privileges.union(*(privileges_of(grant, self._version) for grant in grants))
-        )
+        for grant in self._objects.get((database, table), ()):
+            privileges |= privileges_of(grant, self._version)
+        return privileges
 
     # -- databases ----------------------------------------------------------------------------------------------
 
@@ -150,8 +147,7 @@ class Visibility:
 
 
 def can_see_sessions(catalog: Catalog, ctx: SessionContext) -> bool:
-    accounts = accounts_of(catalog, ctx)
-    return any(has_privilege(catalog, accounts, privilege, "", "") for privilege in ("PROCESS", "SUPER"))
+    return has_global_privilege(catalog, ctx, "PROCESS|SUPER")
 
 
 def check_can_see_sessions(catalog: Catalog, ctx: SessionContext) -> None:

@@ -119,7 +119,7 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo, *, for_mariadb: b
         if is_declared or differs:
             text += f" CHARACTER SET {t.charset}"
         # The default of utf8mb4 is printed too, because MySQL 5.7 has another.
-        if is_declared or t.collation != _default_collation(t.charset) or (differs and t.charset == "utf8mb4"):
+        if is_declared or t.collation != CHARSETS[t.charset].default_collation or (differs and t.charset == "utf8mb4"):
             text += f" COLLATE {t.collation}"
     if t.name in ("enum", "set") and t.charset is None and table.charset != "binary":
         text += " CHARACTER SET binary COLLATE binary"
@@ -133,16 +133,14 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo, *, for_mariadb: b
     if t.srid is not None:
         text += f" /*!80003 SRID {t.srid} */"
     if column.default is not None:
-        if not column.default_is_expr:
-            quoted = column.default.startswith(("'", "b'", "0x"))
-            if quoted:
-                text += f" DEFAULT {local_default(column, zone)}"
-            else:
-                text += f" DEFAULT {quote_string(_format_number_default(column, column.default))}"
-        elif is_current_timestamp(column.default):
+        if column.default_is_expr and is_current_timestamp(column.default):
             text += f" DEFAULT {column.default}"
-        else:
+        elif column.default_is_expr:
             text += f" DEFAULT ({expression_text(column.default, for_mariadb=for_mariadb)})"
+        elif column.default.startswith(("'", "b'", "0x")):
+            text += f" DEFAULT {local_default(column, zone)}"
+        else:
+            text += f" DEFAULT {quote_string(_format_number_default(column, column.default))}"
     elif column.nullable and t.name not in TEXT_BYTES and column.generated is None and not column.default_dropped:
         text += " DEFAULT NULL"
     if column.on_update:
@@ -154,10 +152,6 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo, *, for_mariadb: b
     if column.comment:
         text += f" COMMENT {quote_string(column.comment)}"
     return text
-
-
-def _default_collation(charset: str) -> str:
-    return CHARSETS[charset].default_collation
 
 
 def index_line(index: Index, table: Table, *, for_mariadb: bool = False, is_ansi: bool = False) -> str:
@@ -238,9 +232,9 @@ def _format_table_options(table: Table, auto_increment: int) -> str:
     if table.auto_increment_column is not None and auto_increment > 1:
         text += f" AUTO_INCREMENT={auto_increment}"
     text += f" DEFAULT CHARSET={table.charset}"
-    if table.charset == "utf8mb4" or table.collation != _default_collation(table.charset):
+    if table.charset == "utf8mb4" or table.collation != CHARSETS[table.charset].default_collation:
         text += f" COLLATE={table.collation}"
-    text += options_text(table)
+    text += "".join(f" {name}={table.options[name]}" for name in _IN_CREATE_TABLE if name in table.options)
     if table.comment:
         text += f" COMMENT={quote_string(table.comment)}"
     return text
@@ -317,11 +311,6 @@ def create_view_text(view: View, definition: str, *, with_columns: bool, with_da
     database = f"{backtick(view.database)}." if with_database else ""
     text = f"CREATE {'' if is_ansi else options}VIEW {database}{backtick(view.name)}{columns} AS {definition}"
     return text + (f" WITH {view.check_option} CHECK OPTION" if view.check_option != "NONE" else "")
-
-
-def options_text(table: Table) -> str:
-    """Return the options as SHOW CREATE TABLE prints them, each after a space."""
-    return "".join(f" {name}={table.options[name]}" for name in _IN_CREATE_TABLE if name in table.options)
 
 
 def create_options_text(table: Table) -> str:

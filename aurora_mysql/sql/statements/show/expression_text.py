@@ -106,10 +106,6 @@ class Printer:
         return ",".join(map(self.expr, nodes))
 
 
-def _literal(p: Printer, node: exp.Literal) -> str:
-    return _quote(p, str(node.this)) if node.is_string else str(node.this)
-
-
 def _quote(p: Printer, text: str) -> str:
     escaped = text.translate(_ESCAPES)
     return f"{'' if p.for_mariadb and escaped != text else p.introducer}'{escaped}'"
@@ -157,8 +153,10 @@ def _paren(p: Printer, node: exp.Paren) -> str:
 
 
 def _is(p: Printer, node: exp.Is, word: str = "is") -> str:
+    if not isinstance(node.expression, exp.Null | exp.Boolean):
+        raise Unprintable
     is_truth = isinstance(node.expression, exp.Boolean)
-    text = f"{_condition(p, node.this) if is_truth else p.expr(node.this)} {word} {_truth(node.expression)}"
+    text = f"{_condition(p, node.this) if is_truth else p.expr(node.this)} {word} {p.expr(node.expression).lower()}"
     is_filter = isinstance(node.parent, exp.Where | exp.Having | exp.Join | exp.And)
     return text if is_truth and is_filter and _tests_subquery(node.this) else f"({text})"
 
@@ -190,40 +188,24 @@ def _negation(p: Printer, node: exp.Expression) -> str:
         return f"({p.expr(inner.this)} {_OPPOSITES[type(inner)]} {p.expr(inner.expression)})"
     if isinstance(inner, exp.Is):
         return _is(p, inner, "is not")
-    if isinstance(inner, exp.In) and inner.args.get("query") is None:
-        return _in_list(p, inner, "<>", "not in")
     if isinstance(inner, exp.In):
-        return f"{p.expr(inner.this)} not in {p.expr(inner.args['query'])}"
+        return _in(p, inner, "not in")
     if isinstance(inner, exp.Between):
         return _between(p, inner, "not between")
     return f"(not({p.expr(inner)}))"
-
-
-def _truth(node: exp.Expression) -> str:
-    if isinstance(node, exp.Null):
-        return "null"
-    if isinstance(node, exp.Boolean):
-        return "true" if node.this else "false"
-    raise Unprintable
 
 
 def _between(p: Printer, node: exp.Between, word: str = "between") -> str:
     return f"({p.expr(node.this)} {word} {p.expr(node.args['low'])} and {p.expr(node.args['high'])})"
 
 
-def _in(p: Printer, node: exp.In) -> str:
-    query = node.args.get("query")
-    if query is not None:
-        return f"{p.expr(node.this)} in {p.expr(query)}"
-    return _in_list(p, node, "=", "in")
-
-
-def _in_list(p: Printer, node: exp.In, comparison: str, list_operator: str) -> str:
-    """Format an IN list. MySQL prints a list with one value as a comparison."""
-    values = node.expressions
-    if len(values) == 1:
-        return f"({p.expr(node.this)} {comparison} {p.expr(values[0])})"
-    return f"({p.expr(node.this)} {list_operator} ({p.list(values)}))"
+def _in(p: Printer, node: exp.In, word: str = "in") -> str:
+    """Format IN or NOT IN. MySQL prints a list with one value as a comparison."""
+    if (query := node.args.get("query")) is not None:
+        return f"{p.expr(node.this)} {word} {p.expr(query)}"
+    if len(node.expressions) == 1:
+        return f"({p.expr(node.this)} {'=' if word == 'in' else '<>'} {p.expr(node.expressions[0])})"
+    return f"({p.expr(node.this)} {word} ({p.list(node.expressions)}))"
 
 
 def _like(p: Printer, node: exp.Like, escape: str = "") -> str:
@@ -272,10 +254,6 @@ def _case(p: Printer, node: exp.Case) -> str:
         text += f" when {p.expr(branch.this)} then {p.expr(branch.args['true'])}"
     default = node.args.get("default")
     return text + (f" else {p.expr(default)}" if default is not None else "") + " end)"
-
-
-def _if(p: Printer, node: exp.If) -> str:
-    return f"if({p.expr(node.this)},{p.expr(node.args['true'])},{p.expr(node.args['false'])})"
 
 
 def _interval(p: Printer, node: exp.Interval) -> str:
@@ -335,11 +313,6 @@ def _json_value(p: Printer, document: exp.Expression, path: exp.Expression, *cla
         elif WRITTEN.is_on(action):
             text += f" null on {event}"
     return text + ")"
-
-
-def _count(p: Printer, node: exp.Count) -> str:
-    inner = node.this
-    return f"count({'0' if isinstance(inner, exp.Star) else p.expr(inner)})"
 
 
 def _group_concat(p: Printer, node: exp.GroupConcat) -> str:
@@ -403,10 +376,6 @@ def _trim(p: Printer, node: exp.Trim) -> str:
     return f"trim({trim_spec} from {inner})"
 
 
-def _extract(p: Printer, node: exp.Extract) -> str:
-    return f"extract({str(node.name).lower()} from {p.expr(node.expression)})"
-
-
 def _chr(p: Printer, node: exp.Chr) -> str:
     charset = node.args.get("charset")
     return f"char({p.list(node.expressions)}{'' if charset is None else f' using {charset.name}'})"
@@ -434,7 +403,7 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Paren: _paren,
     exp.Alias: lambda p, n: p.expr(n.this),
     exp.Column: lambda p, n: p.column(n),
-    exp.Literal: _literal,
+    exp.Literal: lambda p, n: _quote(p, str(n.this)) if n.is_string else str(n.this),
     exp.Null: lambda p, n: "NULL",
     exp.Boolean: lambda p, n: "true" if n.this else "false",
     exp.HexString: lambda p, n: f"0x{n.this.lower()}" if n.this else "X''",
@@ -455,16 +424,16 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Cast: _cast,
     exp.Collate: lambda p, n: f"({p.expr(n.this)} collate {find_nearest(n.expression.name) or n.expression.name})",
     exp.Case: _case,
-    exp.If: _if,
+    exp.If: lambda p, n: f"if({p.list((n.this, n.args['true'], n.args['false']))})",
     exp.Interval: _interval,
     exp.Anonymous: _call,
-    exp.Count: _count,
+    exp.Count: lambda p, n: f"count({'0' if isinstance(n.this, exp.Star) else p.expr(n.this)})",
     exp.Distinct: lambda p, n: f"distinct {p.list(n.expressions)}",
     exp.GroupConcat: _group_concat,
     exp.Window: _window,
     exp.Substring: _substring,
     exp.Trim: _trim,
-    exp.Extract: _extract,
+    exp.Extract: lambda p, n: f"extract({str(n.name).lower()} from {p.expr(n.expression)})",
     exp.StrPosition: lambda p, n: f"locate({p.expr(n.args['substr'])},{p.expr(n.this)})",
     exp.Chr: _chr,
     exp.Concat: _adjacent_strings,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime as dt
 import time
 from collections.abc import Iterator
 
@@ -11,9 +10,11 @@ from aurora_mysql.core.types import LockEntry
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.report import count_held, get_latest_deadlock, list_waits
 from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.statements.show.information_schema.innodb_metrics import measure_history_length
 from aurora_mysql.sql.statements.show.information_schema.locks import describe_resource, find_session, name_mode
+from aurora_mysql.sql.statements.show.information_schema.status import measure_history_length
+from aurora_mysql.sql.statements.show.system_table_builders import to_datetime
 
+_RULE_CHARS = 37
 _LOCK_KINDS = {
     LockKind.METADATA: "metadata lock",
     LockKind.TABLE: "table lock",
@@ -28,10 +29,10 @@ def innodb_status(services: InstanceServices) -> str:
     engine = services.engine
     engine.native.refresh_activity()
     services.statements.flush()
-    lines = ["", _rule("="), _format_timestamp(time.time()) + " INNODB MONITOR OUTPUT", _rule("=")]
+    lines = ["", "=" * _RULE_CHARS, f"{to_datetime(time.time()):%F %T} INNODB MONITOR OUTPUT", "=" * _RULE_CHARS]
     deadlock = get_latest_deadlock(engine.locks)
     if deadlock is not None:
-        lines += [*_heading("LATEST DETECTED DEADLOCK"), _format_timestamp(deadlock.time_s)]
+        lines += [*_heading("LATEST DETECTED DEADLOCK"), f"{to_datetime(deadlock.time_s):%F %T}"]
         for number, request in enumerate(deadlock.cycle, 1):
             lines.append(f"*** ({number}) TRANSACTION {request.owner_id} WAITING FOR {describe_lock(engine, request)}")
         victim = [request.owner_id for request in deadlock.cycle].index(deadlock.victim_id) + 1
@@ -53,9 +54,9 @@ def innodb_status(services: InstanceServices) -> str:
         *_heading("BUFFER POOL AND MEMORY"),
         f"{engine.apply_queue.pending_rows} rows newer than the columns; {engine.row_store.hits} hits, "
         f"{engine.row_store.misses} misses",
-        _rule("-"),
+        "-" * _RULE_CHARS,
         "END OF INNODB MONITOR OUTPUT",
-        _rule("="),
+        "=" * _RULE_CHARS,
         "",
     ]
     return "\n".join(lines)
@@ -88,12 +89,4 @@ def describe_lock(engine: Engine, request: LockEntry, *, shows_key: bool = True)
 
 
 def _heading(text: str) -> list[str]:
-    return [_rule("-", len(text)), text, _rule("-", len(text))]
-
-
-def _rule(character: str, width: int = 37) -> str:
-    return character * width
-
-
-def _format_timestamp(seconds: float) -> str:
-    return dt.datetime.fromtimestamp(seconds, dt.UTC).strftime("%Y-%m-%d %H:%M:%S")
+    return ["-" * len(text), text, "-" * len(text)]

@@ -15,7 +15,6 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type, quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account, type_text
@@ -26,18 +25,24 @@ from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.routines.declarations import parse_parameters
 from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES, find_rds_procedure
 from aurora_mysql.sql.routines.written_text import shown_text
-from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter
+from aurora_mysql.sql.statements.show.plan import ShowPlan
+from aurora_mysql.sql.statements.show.scan import Scan
 from aurora_mysql.sql.statements.show.system_table_builders import (
+    BIGINT,
+    DATETIME,
+    INFORMATION_SCHEMA,
+    INT,
+    LONGTEXT,
+    UBIGINT,
     Heading,
-    datetime_type,
-    integer,
-    longtext,
     text,
+    to_datetime,
 )
 from aurora_mysql.sql.type_rules.program_variables import with_own_collation
 from aurora_mysql.sql.udf.temporal import zone
 
 _CHARSET_HEADINGS = ("character_set_client", "collation_connection", "Database Collation")
+_TRIGGER_TIME = ColumnType("datetime", scale=2)
 _TRIGGER_EVENTS = ("INSERT", "UPDATE", "DELETE")
 _EVENT_STATUS = {
     "ENABLED": "ENABLE",
@@ -49,10 +54,12 @@ _EVENT_STATUS = {
 
 def create_routine_text(routine: Routine) -> str:
     """Return the statement that SHOW CREATE PROCEDURE or FUNCTION prints."""
-    head = f"CREATE DEFINER={_account_text(routine.creation.definer)} {routine.kind} {backtick(routine.name)}"
+    head = f"CREATE DEFINER={_definer_text(routine.creation)} {routine.kind} {backtick(routine.name)}"
     lines = f"{quote_for_mode(head, parse_sql_mode(routine.creation.sql_mode))}({shown_text(routine.parameters)})"
     if routine.returns:
-        lines += f" RETURNS {_omit_default_collation(routine.returns)}"
+        charset = parse_type(TokenCursor.from_sql(routine.returns)).charset
+        implied = "" if charset is None else f" COLLATE {CHARSETS[charset].default_collation}"
+        lines += f" RETURNS {routine.returns.removesuffix(implied)}"
     lines += "\n"
     if routine.access != "CONTAINS SQL":
         lines += f"    {routine.access}\n"
@@ -65,15 +72,10 @@ def create_routine_text(routine: Routine) -> str:
     return lines + shown_text(routine.body)
 
 
-def _omit_default_collation(returns: str) -> str:
-    charset = parse_type(TokenCursor.from_sql(returns)).charset
-    return returns if charset is None else returns.removesuffix(f" COLLATE {CHARSETS[charset].default_collation}")
-
-
 def create_trigger_text(trigger: Trigger) -> str:
     """Return the statement that SHOW CREATE TRIGGER prints."""
     return (
-        f"CREATE DEFINER={_account_text(trigger.creation.definer)} TRIGGER {backtick(trigger.name)} {trigger.timing} "
+        f"CREATE DEFINER={_definer_text(trigger.creation)} TRIGGER {backtick(trigger.name)} {trigger.timing} "
         f"{trigger.event} ON {backtick(trigger.table)} FOR EACH ROW {shown_text(trigger.body)}"
     )
 
@@ -94,81 +96,74 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
         if not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_triggers(database, trigger.table):
             raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "TRIGGER")
         created = _trigger_datetime(trigger, dt.UTC)  # MySQL uses the system's time zone here
-        row: Row = (
-            trigger.name, trigger.creation.sql_mode, create_trigger_text(trigger),
-            *_charset_columns(trigger.creation), created,
-        )  # fmt: skip
+        c = trigger.creation
+        row: Row = (trigger.name, c.sql_mode, create_trigger_text(trigger), *_charset_columns(c), created)
         columns: list[Heading] = [
-            "Trigger", "sql_mode", ("SQL Original Statement", longtext()), *_CHARSET_HEADINGS,
-            ("Created", datetime_type(2)),
+            "Trigger", "sql_mode", ("SQL Original Statement", LONGTEXT), *_CHARSET_HEADINGS, ("Created", _TRIGGER_TIME),
         ]  # fmt: skip
-        return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
+        return ShowPlan(plan_ctx.services, columns, lambda scan: [row])
     routine = plan_ctx.catalog.routine(database, kind, name) or find_rds_procedure(database, kind, name)
     visibility = Visibility(plan_ctx.catalog, plan_ctx.ctx)
     if routine is None or not visibility.can_see_routine(routine):
         raise mysql_error(ER.SP_DOES_NOT_EXIST, kind, name)
     definition = create_routine_text(routine) if visibility.can_see_routine_body(routine) else None
     row = (routine.name, routine.creation.sql_mode, definition, *_charset_columns(routine.creation))
-    columns = [kind.capitalize(), "sql_mode", (f"Create {kind.capitalize()}", longtext()), *_CHARSET_HEADINGS]
-    return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
+    columns = [kind.capitalize(), "sql_mode", (f"Create {kind.capitalize()}", LONGTEXT), *_CHARSET_HEADINGS]
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [row])
 
 
-def _visible_routines(
-    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> Iterator[tuple[Routine, bool]]:
-    """Yield each routine that the session may see, and whether it may also see the body."""
-    catalog = services.engine.catalog
-    visibility = Visibility(catalog, ctx)
+def _visible_routines(scan: Scan) -> Iterator[Routine]:
     built_in = {("mysql", "PROCEDURE", name): routine for name, routine in RDS_PROCEDURES.items()}
-    for _, routine in sorted({**catalog.routines, **built_in}.items()):
-        if name_filter.may_match_database(routine.database) and visibility.can_see_routine(routine):
-            yield routine, visibility.can_see_routine_body(routine)
+    for _, routine in sorted({**scan.catalog.routines, **built_in}.items()):
+        if scan.name_filter.may_match_database(routine.database) and scan.visibility.can_see_routine(routine):
+            yield routine
 
 
-def _visible_triggers(
-    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> Iterator[Trigger]:
-    catalog = services.engine.catalog
-    visibility = Visibility(catalog, ctx)
-    for key in sorted(catalog.triggers_of):
-        if name_filter.may_match(*key) and visibility.can_see_triggers(*key):
-            yield from sorted(catalog.triggers_of[key], key=lambda t: _TRIGGER_EVENTS.index(t.event))
+def _visible_triggers(scan: Scan) -> Iterator[Trigger]:
+    for key in sorted(scan.catalog.triggers_of):
+        if scan.name_filter.may_match(*key) and scan.visibility.can_see_triggers(*key):
+            yield from sorted(scan.catalog.triggers_of[key], key=lambda t: _TRIGGER_EVENTS.index(t.event))
 
 
-ROUTINE_COLUMNS: list[Heading] = [
-    "Db", "Name", "Type", ("Definer", text(288)), ("Modified", datetime_type()), ("Created", datetime_type()),
-    "Security_type", ("Comment", longtext()), *_CHARSET_HEADINGS,
-]  # fmt: skip
-
-
-def routine_status(kind: str, ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    """Return the rows of SHOW PROCEDURE STATUS or SHOW FUNCTION STATUS."""
-    return [
-        (
-            r.database, r.name, r.kind, r.creation.definer, _session_datetime(r.creation.changed_us, ctx),
-            _session_datetime(r.creation.created_us, ctx), r.security, r.comment, *_charset_columns(r.creation),
-        )
-        for r, _ in _visible_routines(ctx, services)
-        if r.kind == kind
+def plan_routine_status(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan SHOW PROCEDURE STATUS or SHOW FUNCTION STATUS, with the cursor after those keywords."""
+    columns: list[Heading] = [
+        "Db", "Name", "Type", ("Definer", text(288)), ("Modified", DATETIME), ("Created", DATETIME),
+        "Security_type", ("Comment", LONGTEXT), *_CHARSET_HEADINGS,
     ]  # fmt: skip
 
+    def describe(r: Routine, scan: Scan) -> Row:
+        c = r.creation
+        created, changed = _time_columns(c, scan)
+        return r.database, r.name, r.kind, c.definer, changed, created, r.security, r.comment, *_charset_columns(c)
 
-TRIGGER_COLUMNS: list[Heading] = [
-    "Trigger", "Event", "Table", ("Statement", longtext()), "Timing", ("Created", datetime_type(2)),
-    ("sql_mode", text(512)), ("Definer", text(288)), *_CHARSET_HEADINGS,
-]  # fmt: skip
+    def rows(scan: Scan) -> list[Row]:
+        return [describe(routine, scan) for routine in _visible_routines(scan) if routine.kind == kind]
+
+    return ShowPlan(plan_ctx.services, columns, rows).parse_filter(cur, 1)
 
 
-def trigger_rows(database: str, ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    """Return the rows of SHOW TRIGGERS."""
-    return [
-        (
-            t.name, t.event, t.table, shown_text(t.body), t.timing, _trigger_datetime(t, ctx.settings.tzinfo),
-            t.creation.sql_mode, t.creation.definer, *_charset_columns(t.creation),
-        )
-        for t in _visible_triggers(ctx, services)
-        if t.database == database
+def plan_show_triggers(database: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan SHOW TRIGGERS, with the cursor at the filter. LIKE applies to the table name."""
+    columns: list[Heading] = [
+        "Trigger", "Event", "Table", ("Statement", LONGTEXT), "Timing", ("Created", _TRIGGER_TIME),
+        ("sql_mode", text(512)), ("Definer", text(288)), *_CHARSET_HEADINGS,
     ]  # fmt: skip
+
+    def rows(scan: Scan) -> list[Row]:
+        return [
+            (t.name, t.event, t.table, shown_text(t.body), t.timing, *_trigger_columns(t, scan))
+            for t in _visible_triggers(scan)
+            if t.database == database
+        ]
+
+    return ShowPlan(plan_ctx.services, columns, rows).parse_filter(cur, 2, is_binary=True)
+
+
+def _trigger_columns(trigger: Trigger, scan: Scan) -> Row:
+    """Return the columns CREATED to DATABASE_COLLATION of TRIGGERS, which SHOW TRIGGERS also has."""
+    c = trigger.creation
+    return _trigger_datetime(trigger, scan.ctx.settings.tzinfo), c.sql_mode, c.definer, *_charset_columns(c)
 
 
 # --- information_schema ----------------------------------------------------------------------------------------
@@ -197,27 +192,41 @@ def _type_columns(column_type: ColumnType | None) -> tuple[str | int | None, ...
     )  # fmt: skip
 
 
-def routine_rows(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
-    """Return the rows of information_schema.ROUTINES."""
+@INFORMATION_SCHEMA.table("routines", [
+    "SPECIFIC_NAME", "ROUTINE_CATALOG", "ROUTINE_SCHEMA", "ROUTINE_NAME", "ROUTINE_TYPE", "DATA_TYPE",
+    ("CHARACTER_MAXIMUM_LENGTH", BIGINT), ("CHARACTER_OCTET_LENGTH", BIGINT), ("NUMERIC_PRECISION", INT),
+    ("NUMERIC_SCALE", INT), ("DATETIME_PRECISION", INT), "CHARACTER_SET_NAME", "COLLATION_NAME", "DTD_IDENTIFIER",
+    "ROUTINE_BODY", ("ROUTINE_DEFINITION", LONGTEXT), ("EXTERNAL_NAME", INT), "EXTERNAL_LANGUAGE", "PARAMETER_STYLE",
+    "IS_DETERMINISTIC", "SQL_DATA_ACCESS", "SQL_PATH", "SECURITY_TYPE", ("CREATED", DATETIME),
+    ("LAST_ALTERED", DATETIME), "SQL_MODE", "ROUTINE_COMMENT", "DEFINER", "CHARACTER_SET_CLIENT",
+    "COLLATION_CONNECTION", "DATABASE_COLLATION",
+], is_filtered=True)  # fmt: skip
+def _routines(scan: Scan) -> list[Row]:
     rows = []
-    for r, with_body in _visible_routines(ctx, services, name_filter):
-        body = shown_text(r.body) if with_body else None
+    for r in _visible_routines(scan):
+        body = shown_text(r.body) if scan.visibility.can_see_routine_body(r) else None
         returns = parse_type(TokenCursor.from_sql(r.returns)) if r.returns else None
         c = r.creation
         rows.append(
             (
                 r.name, "def", r.database, r.name, r.kind, *_type_columns(returns), "SQL", body, None, "SQL", "SQL",
-                "YES" if r.deterministic else "NO", r.access, None, r.security, _session_datetime(c.created_us, ctx),
-                _session_datetime(c.changed_us, ctx), c.sql_mode, r.comment, c.definer, *_charset_columns(c),
+                "YES" if r.deterministic else "NO", r.access, None, r.security, *_time_columns(c, scan),
+                c.sql_mode, r.comment, c.definer, *_charset_columns(c),
             )
         )  # fmt: skip
     return rows
 
 
-def parameter_rows(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
+@INFORMATION_SCHEMA.table("parameters", [
+    "SPECIFIC_CATALOG", "SPECIFIC_SCHEMA", "SPECIFIC_NAME", ("ORDINAL_POSITION", UBIGINT), "PARAMETER_MODE",
+    "PARAMETER_NAME", "DATA_TYPE", ("CHARACTER_MAXIMUM_LENGTH", BIGINT), ("CHARACTER_OCTET_LENGTH", BIGINT),
+    ("NUMERIC_PRECISION", INT), ("NUMERIC_SCALE", BIGINT), ("DATETIME_PRECISION", INT), "CHARACTER_SET_NAME",
+    "COLLATION_NAME", "DTD_IDENTIFIER", "ROUTINE_TYPE",
+], is_filtered=True)  # fmt: skip
+def _parameters(scan: Scan) -> list[Row]:
     """Return the rows of information_schema.PARAMETERS. A function's return value has position 0."""
     rows: list[Row] = []
-    for r, _ in _visible_routines(ctx, services, name_filter):
+    for r in _visible_routines(scan):
         entries: list[tuple[int, str | None, str | None, ColumnType]] = []
         if r.returns:
             entries.append((0, None, None, parse_type(TokenCursor.from_sql(r.returns))))
@@ -231,25 +240,26 @@ def parameter_rows(ctx: SessionContext, services: InstanceServices, name_filter:
     return rows
 
 
-def information_trigger_rows(
-    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> list[Row]:
-    """Return the rows of information_schema.TRIGGERS."""
+@INFORMATION_SCHEMA.table("triggers", [
+    "TRIGGER_CATALOG", "TRIGGER_SCHEMA", "TRIGGER_NAME", "EVENT_MANIPULATION", "EVENT_OBJECT_CATALOG",
+    "EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE", ("ACTION_ORDER", INT), "ACTION_CONDITION",
+    ("ACTION_STATEMENT", LONGTEXT), "ACTION_ORIENTATION", "ACTION_TIMING", "ACTION_REFERENCE_OLD_TABLE",
+    "ACTION_REFERENCE_NEW_TABLE", "ACTION_REFERENCE_OLD_ROW", "ACTION_REFERENCE_NEW_ROW", ("CREATED", _TRIGGER_TIME),
+    "SQL_MODE", "DEFINER", "CHARACTER_SET_CLIENT", "COLLATION_CONNECTION", "DATABASE_COLLATION",
+], is_filtered=True)  # fmt: skip
+def _triggers(scan: Scan) -> list[Row]:
     return [
         (
             "def", t.database, t.name, t.event, "def", t.database, t.table, t.position, None, shown_text(t.body),
-            "ROW", t.timing, None, None, "OLD", "NEW", _trigger_datetime(t, ctx.settings.tzinfo), t.creation.sql_mode,
-            t.creation.definer, *_charset_columns(t.creation),
+            "ROW", t.timing, None, None, "OLD", "NEW", *_trigger_columns(t, scan),
         )
-        for t in _visible_triggers(ctx, services, name_filter)
+        for t in _visible_triggers(scan)
     ]  # fmt: skip
 
 
 def _event_datetime(us: int, event: Event) -> dt.datetime | None:
     """Convert a schedule timestamp to a datetime in the event's time zone. Return None for 0 (unset)."""
-    if not us:
-        return None
-    return dt.datetime.fromtimestamp(us // 1_000_000, zone(event.time_zone) or dt.UTC).replace(tzinfo=None)
+    return to_datetime(us // 1_000_000, zone(event.time_zone) or dt.UTC) if us else None
 
 
 def _interval(event: Event) -> str | None:
@@ -273,7 +283,7 @@ def create_event_text(event: Event, status: str) -> str:
         schedule = f"AT '{_event_datetime(event.at_us, event)}'"
     comment = f" COMMENT {quote_string(event.comment)}" if event.comment else ""
     return (
-        f"CREATE DEFINER={_account_text(event.creation.definer)} EVENT {backtick(event.name)} ON SCHEDULE {schedule} "
+        f"CREATE DEFINER={_definer_text(event.creation)} EVENT {backtick(event.name)} ON SCHEDULE {schedule} "
         f"ON COMPLETION {'' if event.preserve else 'NOT '}PRESERVE {_EVENT_STATUS[status]}{comment} "
         f"DO {event.body}"
     )
@@ -285,11 +295,11 @@ def _plan_show_create_event(database: str, name: str, plan_ctx: PlanContext) -> 
     event = plan_ctx.catalog.events.get((database, name))
     if event is None:
         raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
-    columns: list[Heading] = ["Event", "sql_mode", "time_zone", ("Create Event", longtext()), *_CHARSET_HEADINGS]
+    columns: list[Heading] = ["Event", "sql_mode", "time_zone", ("Create Event", LONGTEXT), *_CHARSET_HEADINGS]
     creation = event.creation
     definition = create_event_text(event, _get_shown_status(event, plan_ctx.ctx, plan_ctx.catalog))
     row = (event.name, creation.sql_mode, event.time_zone, definition, *_charset_columns(creation))
-    return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [row])
 
 
 def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -299,67 +309,73 @@ def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         raise mysql_error(ER.NO_DB_ERROR)
     plan_ctx.require("EVENT", database)
     columns: list[Heading] = [
-        "Db", "Name", "Definer", "Time zone", "Type", ("Execute at", datetime_type()), "Interval value",
-        "Interval field", ("Starts", datetime_type()), ("Ends", datetime_type()), "Status", ("Originator", integer()),
+        "Db", "Name", "Definer", "Time zone", "Type", ("Execute at", DATETIME), "Interval value",
+        "Interval field", ("Starts", DATETIME), ("Ends", DATETIME), "Status", ("Originator", INT),
         *_CHARSET_HEADINGS,
     ]  # fmt: skip
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    def rows(scan: Scan) -> list[Row]:
         return [
             (
-                e.database, e.name, e.creation.definer, e.time_zone, "RECURRING" if e.interval_unit else "ONE TIME",
-                _event_datetime(e.at_us, e), _interval(e), e.interval_unit or None, _event_datetime(e.starts_us, e),
-                _event_datetime(e.ends_us, e), _get_shown_status(e, ctx, services.engine.catalog), 1,
-                *_charset_columns(e.creation),
+                e.database, e.name, e.creation.definer, e.time_zone, *_schedule_columns(e),
+                _event_datetime(e.starts_us, e), _event_datetime(e.ends_us, e),
+                _get_shown_status(e, scan.ctx, scan.catalog), 1, *_charset_columns(e.creation),
             )
-            for e in _visible_events(ctx, services)
+            for e in _visible_events(scan)
             if e.database == database
         ]  # fmt: skip
 
-    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows), 1)
+    return ShowPlan(plan_ctx.services, columns, rows).parse_filter(cur, 1)
 
 
-def _visible_events(ctx: SessionContext, services: InstanceServices) -> Iterator[Event]:
-    catalog = services.engine.catalog
-    visibility = Visibility(catalog, ctx)
-    for key in sorted(catalog.events):
-        if visibility.can_see_events(key[0]):
-            yield catalog.events[key]
+def _visible_events(scan: Scan) -> list[Event]:
+    return [event for key, event in sorted(scan.catalog.events.items()) if scan.visibility.can_see_events(key[0])]
 
 
-def event_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def _schedule_columns(event: Event) -> Row:
+    """Return the columns EVENT_TYPE to INTERVAL_FIELD of EVENTS, which SHOW EVENTS also has."""
+    kind = "RECURRING" if event.interval_unit else "ONE TIME"
+    return kind, _event_datetime(event.at_us, event), _interval(event), event.interval_unit or None
+
+
+@INFORMATION_SCHEMA.table("events", [
+    "EVENT_CATALOG", "EVENT_SCHEMA", "EVENT_NAME", "DEFINER", "TIME_ZONE", "EVENT_BODY", ("EVENT_DEFINITION", LONGTEXT),
+    "EVENT_TYPE", ("EXECUTE_AT", DATETIME), "INTERVAL_VALUE", "INTERVAL_FIELD", "SQL_MODE", ("STARTS", DATETIME),
+    ("ENDS", DATETIME), "STATUS", "ON_COMPLETION", ("CREATED", DATETIME), ("LAST_ALTERED", DATETIME),
+    ("LAST_EXECUTED", DATETIME), "EVENT_COMMENT", ("ORIGINATOR", INT), "CHARACTER_SET_CLIENT", "COLLATION_CONNECTION",
+    "DATABASE_COLLATION",
+])  # fmt: skip
+def _events(scan: Scan) -> list[Row]:
     """Return the rows of information_schema.EVENTS. LAST_EXECUTED covers only runs on this instance."""
     rows = []
-    for e in _visible_events(ctx, services):
-        executed_us = services.event_runs.get((e.database, e.name), 0)
+    for e in _visible_events(scan):
+        executed_us = scan.services.event_runs.get((e.database, e.name), 0)
         c = e.creation
         rows.append(
             (
-                "def", e.database, e.name, c.definer, e.time_zone, "SQL", e.body,
-                "RECURRING" if e.interval_unit else "ONE TIME", _event_datetime(e.at_us, e), _interval(e),
-                e.interval_unit or None, c.sql_mode, _event_datetime(e.starts_us, e), _event_datetime(e.ends_us, e),
-                _get_shown_status(e, ctx, services.engine.catalog),
-                "PRESERVE" if e.preserve else "NOT PRESERVE", _session_datetime(c.created_us, ctx),
-                _session_datetime(c.changed_us, ctx), _event_datetime(executed_us, e), e.comment, 1,
-                *_charset_columns(c),
+                "def", e.database, e.name, c.definer, e.time_zone, "SQL", e.body, *_schedule_columns(e), c.sql_mode,
+                _event_datetime(e.starts_us, e), _event_datetime(e.ends_us, e),
+                _get_shown_status(e, scan.ctx, scan.catalog), "PRESERVE" if e.preserve else "NOT PRESERVE",
+                *_time_columns(c, scan), _event_datetime(executed_us, e), e.comment, 1, *_charset_columns(c),
             )
         )  # fmt: skip
     return rows
 
 
-def _session_datetime(us: int, ctx: SessionContext) -> dt.datetime:
-    return dt.datetime.fromtimestamp(us // 1_000_000, ctx.settings.tzinfo).replace(tzinfo=None)
-
-
 def _trigger_datetime(trigger: Trigger, time_zone: dt.tzinfo) -> dt.datetime:
     """Return the time of a trigger's creation, in hundredths of a second."""
     seconds, us = divmod(trigger.creation.created_us, 1_000_000)
-    return dt.datetime.fromtimestamp(seconds, time_zone).replace(tzinfo=None, microsecond=us - us % 10_000)
+    return to_datetime(seconds, time_zone).replace(microsecond=us - us % 10_000)
 
 
-def _account_text(definer: str) -> str:
-    user, _, host = definer.rpartition("@")
+def _definer_text(creation: Creation) -> str:
+    user, _, host = creation.definer.rpartition("@")
     return quote_account(user, host)
+
+
+def _time_columns(creation: Creation, scan: Scan) -> list[dt.datetime]:
+    """Return the times of a program's creation and last change, in the session's time zone."""
+    return [to_datetime(us // 1_000_000, scan.ctx.settings.tzinfo) for us in (creation.created_us, creation.changed_us)]
 
 
 def _charset_columns(creation: Creation) -> tuple[str, str, str]:

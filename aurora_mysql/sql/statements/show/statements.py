@@ -10,38 +10,37 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, expand_roles, granted_roles, mandatory_roles
-from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.accounts import parse_account, parse_account_list
 from aurora_mysql.sql.statements.admin.grants import grants_text
 from aurora_mysql.sql.statements.show import programs, tables
-from aurora_mysql.sql.statements.show.filters import like_matcher
+from aurora_mysql.sql.statements.show.accounts import list_privileges
 from aurora_mysql.sql.statements.show.information_schema.instance import (
     collation_rows,
     engine_rows,
     list_plugins,
     process_rows,
 )
-from aurora_mysql.sql.statements.show.information_schema.objects import database_names
 from aurora_mysql.sql.statements.show.information_schema.status import status_rows
 from aurora_mysql.sql.statements.show.information_schema.system import variable_rows
 from aurora_mysql.sql.statements.show.innodb_status import innodb_status
-from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter, parse_limit
-from aurora_mysql.sql.statements.show.privileges import list_privileges
+from aurora_mysql.sql.statements.show.plan import ShowPlan, like_matcher, parse_limit
+from aurora_mysql.sql.statements.show.scan import ListRows, Scan
 from aurora_mysql.sql.statements.show.system_table_builders import (
+    BIGINT,
+    DOUBLE,
+    INT,
+    LONGTEXT,
+    UBIGINT,
+    UINT,
     Heading,
-    bigint,
-    integer,
-    longtext,
     no_rows,
     text,
 )
 
 _Planner = Callable[[TokenCursor, PlanContext], Plan]
-_BIG = bigint(False)
 _NAME_AND_VALUE = ("Variable_name", ("Value", text(1024)))
 #: The keywords that may follow GLOBAL or SESSION, and those that may follow FULL or EXTENDED.
 _AFTER_SCOPE = ("VARIABLES", "STATUS")
@@ -57,12 +56,13 @@ def plan_show(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if (full or extended or scoped) and not cur.peek_any(*(_AFTER_SCOPE if scoped else _AFTER_FULL)):
         raise cur.syntax_error()
     if word := cur.accept_any(*_AFTER_SCOPE):
-        rows = (variable_rows if word == "VARIABLES" else status_rows)("GLOBAL" if scoped == "GLOBAL" else "SESSION")
-        return parse_filter(cur, ShowPlan(plan_ctx.services, _NAME_AND_VALUE, rows))
+        scope = "GLOBAL" if scoped == "GLOBAL" else "SESSION"
+        rows = partial(variable_rows if word == "VARIABLES" else status_rows, scope)
+        return ShowPlan(plan_ctx.services, _NAME_AND_VALUE, rows).parse_filter(cur)
     if cur.accept_word("TABLES"):
         return tables.plan_show_tables(cur, plan_ctx, full=full)
     if cur.accept_any("COLUMNS", "FIELDS"):
-        return tables.plan_columns(cur, plan_ctx, full=full)
+        return tables.columns_plan(plan_ctx, tables.parse_target(cur), full=full).parse_filter(cur)
     if cur.accept_word("PROCESSLIST"):
         return _processlist(cur, plan_ctx, full)
     for words, planner in _BY_WORDS.items():
@@ -81,7 +81,7 @@ def plan_describe(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan = tables.columns_plan(plan_ctx, name, full=False)
     if pattern is not None:
-        plan.set_like(0, like_matcher(pattern))
+        plan.like = 0, like_matcher(pattern)
     return plan
 
 
@@ -93,18 +93,18 @@ def _count(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.skip_parentheses()
     kind = cur.expect_any("WARNINGS", "ERRORS")
     cur.expect_end()
-    columns = [("@@session.warning_count" if kind == "WARNINGS" else "@@session.error_count", bigint())]
-    return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [(len(_diagnostics(ctx, kind)),)], cacheable=True)
+    columns = [("@@session.warning_count" if kind == "WARNINGS" else "@@session.error_count", UBIGINT)]
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [(len(_diagnostics(scan.ctx, kind)),)], cacheable=True)
 
 
 def _warnings(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     offset, count = parse_limit(cur)
     cur.expect_end()
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        return _diagnostics(ctx, kind)[: ctx.get_variable("max_error_count")][offset : offset + count]
+    def rows(scan: Scan) -> list[Row]:
+        return _diagnostics(scan.ctx, kind)[: scan.ctx.get_variable("max_error_count")][offset : offset + count]
 
-    columns = ("Level", ("Code", ColumnType("int", unsigned=True)), ("Message", text(512)))
+    columns = ("Level", ("Code", UINT), ("Message", text(512)))
     return ShowPlan(plan_ctx.services, columns, rows, cacheable=True)
 
 
@@ -112,23 +112,21 @@ def _databases(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if plan_ctx.services.variables.get("skip_show_database", plan_ctx.ctx):
         plan_ctx.require("SHOW DATABASES")
     columns = [tables.append_pattern("Database", cur)]
-    plan = ShowPlan(plan_ctx.services, columns, lambda ctx, s: [(name,) for name in database_names(ctx, s)])
-    return parse_filter(cur, plan, is_binary=True)
+    plan = ShowPlan(plan_ctx.services, columns, lambda scan: [(name,) for name in scan.list_databases()])
+    return plan.parse_filter(cur, is_binary=True)
 
 
 def _processlist(cur: TokenCursor, plan_ctx: PlanContext, full: bool) -> Plan:
     cur.expect_end()
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        return [(*r[:-1], r[-1] if full or r[-1] is None else r[-1][:100]) for r in process_rows(ctx, services)]
+    def rows(scan: Scan) -> list[Row]:
+        return [(*r[:-1], r[-1] if full or r[-1] is None else r[-1][:100]) for r in process_rows(scan)]
 
-    columns: list[Heading] = [
-        ("Id", bigint()), "User", "Host", "db", "Command", ("Time", integer()), "State", ("Info", longtext()),
-    ]  # fmt: skip
+    columns = (("Id", UBIGINT), "User", "Host", "db", "Command", ("Time", INT), "State", ("Info", LONGTEXT))
     return ShowPlan(plan_ctx.services, columns, rows)
 
 
-def _static_planner(columns: Sequence[Heading], rows: Rows = no_rows, *, privilege: str = "") -> _Planner:
+def _static_planner(columns: Sequence[Heading], rows: ListRows = no_rows, *, privilege: str = "") -> _Planner:
     def make(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         if privilege:
             plan_ctx.require(privilege)
@@ -138,7 +136,7 @@ def _static_planner(columns: Sequence[Heading], rows: Rows = no_rows, *, privile
             cur.next()
             if cur.accept_op(","):
                 cur.next()
-        return parse_filter(cur, plan)
+        return plan.parse_filter(cur)
 
     return make
 
@@ -160,16 +158,15 @@ def _grants(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if grantee not in plan_ctx.catalog.users:
         raise mysql_error(ER.NONEXISTING_GRANT, *grantee)
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        catalog = services.engine.catalog
-        mandatory = frozenset[tuple[str, str]]() if has_for else mandatory_roles(catalog)
-        granted = granted_roles(catalog, grantee)
+    def rows(scan: Scan) -> list[Row]:
+        mandatory = frozenset[tuple[str, str]]() if has_for else mandatory_roles(scan.catalog)
+        granted = granted_roles(scan.catalog, grantee)
         for role in using or ():
             if role not in granted:
                 raise mysql_error(ER.ROLE_NOT_GRANTED, *role, *grantee)
-        active = accounts_of(catalog, ctx) - {grantee} if is_session else ()
-        roles = expand_roles(catalog, using) if using is not None else active
-        return [(line,) for line in grants_text(catalog, grantee, roles, mandatory & catalog.users.keys())]
+        active = accounts_of(scan.catalog, scan.ctx) - {grantee} if is_session else ()
+        roles = expand_roles(scan.catalog, using) if using is not None else active
+        return [(line,) for line in grants_text(scan.catalog, grantee, roles, mandatory & scan.catalog.users.keys())]
 
     return ShowPlan(plan_ctx.services, [(f"Grants for {grantee[0]}@{grantee[1]}", text(1024))], rows)
 
@@ -177,18 +174,15 @@ def _grants(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def _innodb_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.require("PROCESS")
-
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        return [("InnoDB", "", innodb_status(services))]
-
-    return ShowPlan(plan_ctx.services, ["Type", ("Name", text(512)), ("Status", longtext())], rows)
+    columns = ("Type", ("Name", text(512)), ("Status", LONGTEXT))
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [("InnoDB", "", innodb_status(scan.services))])
 
 
 def _volume_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        status = services.cluster.volume_status()
+    def rows(scan: Scan) -> list[Row]:
+        status = scan.services.cluster.volume_status()
         copies = [] if status is None else list(status.get("copies", ()))
         azs = {c.get("az") for c in copies}
         result: list[Row] = [("Disks", str(len(copies))), ("Nodes", str(len(azs)))]
@@ -205,18 +199,11 @@ def _volume_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def _open_tables(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     database = tables.parse_from_clause(cur) or plan_ctx.database
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        catalog = services.engine.catalog
-        visibility = Visibility(catalog, ctx)
-        return [
-            (d, t, 0, 0)
-            for d, t in sorted(catalog.tables)
-            if (not database or d == database) and visibility.can_see_table(d, t)
-        ]
+    def rows(scan: Scan) -> list[Row]:
+        return [(one.database, one.name, 0, 0) for one in scan.list_tables() if database in ("", one.database)]
 
-    return parse_filter(
-        cur, ShowPlan(plan_ctx.services, ["Database", "Table", ("In_use", _BIG), ("Name_locked", _BIG)], rows), 1
-    )
+    columns = ("Database", "Table", ("In_use", BIGINT), ("Name_locked", BIGINT))
+    return ShowPlan(plan_ctx.services, columns, rows).parse_filter(cur, 1)
 
 
 def _profile(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -229,19 +216,11 @@ def _no_code(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     raise mysql_error(ER.FEATURE_DISABLED, "SHOW PROCEDURE|FUNCTION CODE", "--with-debug")
 
 
-def _routine_status(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    plan = ShowPlan(plan_ctx.services, programs.ROUTINE_COLUMNS, partial(programs.routine_status, kind))
-    return parse_filter(cur, plan, 1)
-
-
 def _triggers(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    database = tables.parse_listed_database(cur, plan_ctx)
-    rows = ShowPlan(plan_ctx.services, programs.TRIGGER_COLUMNS, lambda ctx, s: programs.trigger_rows(database, ctx, s))
-    # LIKE applies to the table name.
-    return parse_filter(cur, rows, 2, is_binary=True)
+    return programs.plan_show_triggers(tables.parse_listed_database(cur, plan_ctx), cur, plan_ctx)
 
 
-_LOG_EVENTS = ("Log_name", ("Pos", _BIG), "Event_type", ("Server_id", _BIG), ("End_log_pos", _BIG), "Info")
+_LOG_EVENTS = ("Log_name", ("Pos", BIGINT), "Event_type", ("Server_id", BIGINT), ("End_log_pos", BIGINT), "Info")
 
 
 #: The planners by the words after SHOW, with commas between alternatives.
@@ -258,8 +237,8 @@ _PLANNERS: dict[str, _Planner] = {
     "TRIGGERS": _triggers,
     "EVENTS": programs.plan_show_events,
     "PROCEDURE CODE, FUNCTION CODE": _no_code,
-    "PROCEDURE STATUS": partial(_routine_status, "PROCEDURE"),
-    "FUNCTION STATUS": partial(_routine_status, "FUNCTION"),
+    "PROCEDURE STATUS": partial(programs.plan_routine_status, "PROCEDURE"),
+    "FUNCTION STATUS": partial(programs.plan_routine_status, "FUNCTION"),
     "VOLUME STATUS": _volume_status,
     "ENGINE INNODB STATUS": _innodb_status,
     "ENGINE INNODB MUTEX, ENGINE PERFORMANCE_SCHEMA STATUS": _static_planner(
@@ -271,17 +250,17 @@ _PLANNERS: dict[str, _Planner] = {
     "PRIVILEGES": _static_planner(["Privilege", "Context", "Comment"], list_privileges),
     "PLUGINS": _static_planner(
         ["Name", "Status", "Type", "Library", "License"],
-        lambda ctx, s: [(name, "ACTIVE", kind, None, "GPL") for name, kind in list_plugins(s)],
+        lambda scan: [(name, "ACTIVE", kind, None, "GPL") for name, kind in list_plugins(scan.services)],
     ),
     "RELAYLOG EVENTS": _static_planner(_LOG_EVENTS, privilege="REPLICATION SLAVE"),
     "PROFILE": _profile,
-    "PROFILES": _static_planner([("Query_ID", _BIG), ("Duration", ColumnType("double")), "Query"]),
+    "PROFILES": _static_planner([("Query_ID", BIGINT), ("Duration", DOUBLE), "Query"]),
     "CHARACTER SET, CHARSET": _static_planner(
-        ["Charset", "Description", "Default collation", ("Maxlen", bigint())],
-        lambda ctx, s: [(c.name, c.description, c.default_collation, c.max_bytes) for c in CHARSETS.values()],
+        ["Charset", "Description", "Default collation", ("Maxlen", UBIGINT)],
+        lambda scan: [(c.name, c.description, c.default_collation, c.max_bytes) for c in CHARSETS.values()],
     ),
     "COLLATION": _static_planner(
-        ["Collation", "Charset", ("Id", bigint()), "Default", "Compiled", ("Sortlen", bigint()), "Pad_attribute"],
+        ["Collation", "Charset", ("Id", UBIGINT), "Default", "Compiled", ("Sortlen", UBIGINT), "Pad_attribute"],
         collation_rows,
     ),
 }

@@ -6,9 +6,10 @@ from collections.abc import Iterable
 
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.client_session import NoSession
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.ddl.table_builder import storage_bytes
+from aurora_mysql.sql.statements.show.scan import Scan
 from aurora_mysql.util.memoize import attribute_cache
 
 PAGE_BYTES = 16384
@@ -54,3 +55,7 @@ async def refresh_cardinalities(ctx: SessionContext, services: InstanceServices,
         await services.cardinalities.refresh(tx, tables, services.variables.get("information_schema_stats_expiry", ctx))
     finally:
         await tx.rollback()
+
+
+async def refresh_statistics(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter) -> None:
+    await refresh_cardinalities(ctx, services, Scan(ctx, services, name_filter).list_tables())

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
-from aurora_mysql.catalog.model import Column, ColumnType, Table, View
+from aurora_mysql.catalog.model import Column, Table, View
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.access.privileges import Account
+from aurora_mysql.sql.access.privileges import Account, name_client
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
-from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bare_calls import strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
@@ -31,18 +31,19 @@ from aurora_mysql.sql.statements.show.create_statements import (
 )
 from aurora_mysql.sql.statements.show.information_schema.objects import (
     ALL_PRIVILEGES,
-    SYSTEM_DATABASES,
     build_table_status,
-    group_tables,
     statistics_rows,
 )
-from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter
+from aurora_mysql.sql.statements.show.plan import ShowPlan
 from aurora_mysql.sql.statements.show.programs import plan_show_create_program
+from aurora_mysql.sql.statements.show.scan import SYSTEM_DATABASES, Scan, group_tables
 from aurora_mysql.sql.statements.show.system_table_builders import (
+    BIGINT,
+    DATETIME,
+    INT,
+    LONGTEXT,
+    UBIGINT,
     Heading,
-    bigint,
-    datetime_type,
-    longtext,
     text,
 )
 from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_cardinalities
@@ -89,16 +90,14 @@ def resolve_database(plan_ctx: PlanContext, name: str, is_allowed: Callable[[str
 _DUMP_AND_CHECK_CLIENTS = frozenset(("mysqldump", "mariadb-dump", "mysqlpump", "mysqlcheck", "mariadb-check"))
 
 
-def _list_tables(plan_ctx: PlanContext, database: str, may_list: Callable[[str], bool]) -> list[tuple[str, str]]:
-    catalog = plan_ctx.engine.catalog
-    visibility = Visibility(catalog, plan_ctx.ctx)
+def _list_tables(scan: Scan, database: str, may_list: Callable[[str], bool]) -> list[tuple[str, str]]:
     if database == "information_schema":
-        return [(n, "SYSTEM VIEW") for n in plan_ctx.services.system_tables.list_names(database)]
-    hidden = database in ("mysql", "sys") and plan_ctx.ctx.client.program_name in _DUMP_AND_CHECK_CLIENTS
-    names = [] if hidden else [(n, "BASE TABLE") for n in plan_ctx.services.system_tables.list_names(database)]
-    names += [(one.name, "BASE TABLE") for one in group_tables(catalog).get(database, ()) if may_list(one.name)]
-    names += [(v, "VIEW") for d, v in catalog.views if d == database]
-    return sorted((name, kind) for name, kind in names if visibility.can_see_table(database, name))
+        return [(n, "SYSTEM VIEW") for n in scan.services.system_tables.list_names(database)]
+    hidden = database in ("mysql", "sys") and scan.ctx.client.program_name in _DUMP_AND_CHECK_CLIENTS
+    names = [] if hidden else [(n, "BASE TABLE") for n in scan.services.system_tables.list_names(database)]
+    names += [(one.name, "BASE TABLE") for one in group_tables(scan.catalog).get(database, ()) if may_list(one.name)]
+    names += [(v, "VIEW") for d, v in scan.catalog.views if d == database]
+    return sorted((name, kind) for name, kind in names if scan.includes_table(database, name))
 
 
 def plan_show_tables(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> Plan:
@@ -106,38 +105,37 @@ def plan_show_tables(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> 
     column_name = append_pattern(f"Tables_in_{database}", cur)
     columns: list[Heading] = [column_name, "Table_type"] if full else [column_name]
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        return [row if full else row[:1] for row in _list_tables(plan_ctx, database, plan.may_list)]
+    def rows(scan: Scan) -> list[Row]:
+        return [row if full else row[:1] for row in _list_tables(scan, database, plan.may_list)]
 
     plan = ShowPlan(plan_ctx.services, columns, rows)
     # The tables of information_schema can be named in any case.
-    return parse_filter(cur, plan, is_binary=database != "information_schema")
+    return plan.parse_filter(cur, is_binary=database != "information_schema")
 
 
 def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     database = parse_listed_database(cur, plan_ctx)
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        engine = services.engine
-        sizes = TableSizes(services)
+    def rows(scan: Scan) -> list[Row]:
+        sizes = TableSizes(scan.services)
         result: list[Row] = []
-        for name, kind in _list_tables(plan_ctx, database, plan.may_list):
-            table = engine.catalog.table(database, name)
+        for name, kind in _list_tables(scan, database, plan.may_list):
+            table = scan.catalog.table(database, name)
             if table is None:
                 result.append((name, *[None] * 16, "VIEW" if kind == "VIEW" else ""))
             else:
-                result.append((name, *build_table_status(table, sizes, services)))
+                result.append((name, *build_table_status(table, sizes, scan.services)))
         return result
 
     columns: list[Heading] = [
-        "Name", "Engine", ("Version", ColumnType("int")), "Row_format", ("Rows", bigint()),
-        ("Avg_row_length", bigint()), ("Data_length", bigint()), ("Max_data_length", bigint()),
-        ("Index_length", bigint()), ("Data_free", bigint()), ("Auto_increment", bigint()),
-        ("Create_time", datetime_type()), ("Update_time", datetime_type()), ("Check_time", datetime_type()),
-        "Collation", ("Checksum", bigint(False)), ("Create_options", text(256)), ("Comment", text(2048)),
+        "Name", "Engine", ("Version", INT), "Row_format", ("Rows", UBIGINT),
+        ("Avg_row_length", UBIGINT), ("Data_length", UBIGINT), ("Max_data_length", UBIGINT),
+        ("Index_length", UBIGINT), ("Data_free", UBIGINT), ("Auto_increment", UBIGINT),
+        ("Create_time", DATETIME), ("Update_time", DATETIME), ("Check_time", DATETIME),
+        "Collation", ("Checksum", BIGINT), ("Create_options", text(256)), ("Comment", text(2048)),
     ]  # fmt: skip
     plan = ShowPlan(plan_ctx.services, columns, rows)
-    return parse_filter(cur, plan, is_binary=database != "information_schema")
+    return plan.parse_filter(cur, is_binary=database != "information_schema")
 
 
 def resolve_table(
@@ -168,13 +166,7 @@ def resolve_table(
     else:
         denied = "" if visibility.can_describe(database, name[1]) else "SELECT"
     if denied:
-        raise mysql_error(
-            ER.TABLEACCESS_DENIED_ERROR,
-            denied,
-            plan_ctx.ctx.user.user,
-            plan_ctx.ctx.client.login_host or plan_ctx.ctx.user.host,
-            name[1],
-        )
+        raise mysql_error(ER.TABLEACCESS_DENIED_ERROR, denied, *name_client(plan_ctx.ctx), name[1])
     relation = plan_ctx.services.system_tables.find(database, name[1])
     if relation is not None:
         return [Column(n, t) for n, t in relation.list_columns(catalog)]
@@ -190,18 +182,16 @@ def _is_temporary(plan_ctx: PlanContext, resolved: Table | View | list[Column]) 
     return any(resolved is table for table in plan_ctx.ctx.temporary.tables.values())
 
 
-def _parse_target(cur: TokenCursor) -> tuple[str, str]:
+def parse_target(cur: TokenCursor) -> tuple[str, str]:
     cur.expect_any("FROM", "IN")
     database, name = cur.expect_name()
     return parse_from_clause(cur) or database, name
 
 
-def plan_columns(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> Plan:
-    return parse_filter(cur, columns_plan(plan_ctx, _parse_target(cur), full=full))
-
-
-def _all_privileges(column: str) -> str:
-    return ALL_PRIVILEGES
+_FULL_COLUMNS: tuple[Heading, ...] = (
+    "Field", ("Type", LONGTEXT), "Collation", ("Null", text(3)), ("Key", text(3)), ("Default", LONGTEXT), "Extra",
+    "Privileges", ("Comment", text(1024)),
+)  # fmt: skip
 
 
 def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) -> ShowPlan:
@@ -209,65 +199,50 @@ def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) ->
     resolved = resolve_table(plan_ctx, name)
     is_temporary = _is_temporary(plan_ctx, resolved)
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        columns = (
-            resolved.user_columns
-            if isinstance(resolved, Table)
-            else view_columns(resolved, ctx, services)
-            if isinstance(resolved, View)
-            else resolved
-        )
-        if isinstance(resolved, View) and not columns:
-            raise mysql_error(ER.VIEW_INVALID, resolved.database, resolved.name)
-        out: list[Row] = []
-        visibility = Visibility(services.engine.catalog, ctx)
-        privileges_on = (
-            visibility.column_privileges(resolved.database, resolved.name)
-            if isinstance(resolved, Table | View) and not is_temporary
-            else _all_privileges
-        )
-        for c in columns:
-            privileges = privileges_on(c.name)
-            if not privileges:
-                continue
-            key = column_key(resolved, c) if isinstance(resolved, Table) else ""
-            null = "YES" if c.nullable else "NO"
-            if full:
-                out.append((c.name, type_text(c.type), c.type.collation, null, key, default_text(c), extra_text(c),
-                            privileges, c.comment))  # fmt: skip
-            else:
-                out.append((c.name, type_text(c.type), null, key, default_text(c), extra_text(c)))
-        return out
+    def select(values: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Omit Collation, Privileges and Comment unless the statement has FULL."""
+        return values if full else values[:2] + values[3:7]
 
-    columns: list[Heading] = ["Field", ("Type", longtext())]
-    if full:
-        columns.append("Collation")
-    columns += [("Null", text(3)), ("Key", text(3)), ("Default", longtext()), "Extra"]
-    if full:
-        columns += ["Privileges", ("Comment", text(1024))]
-    return ShowPlan(plan_ctx.services, columns, rows)
+    def rows(scan: Scan) -> list[Row]:
+        columns: Sequence[Column]
+        if not isinstance(resolved, View):
+            columns = resolved.user_columns if isinstance(resolved, Table) else resolved
+        elif not (columns := view_columns(resolved, scan.ctx, scan.services)):
+            raise mysql_error(ER.VIEW_INVALID, resolved.database, resolved.name)
+        privileges_on = None
+        if isinstance(resolved, Table | View) and not is_temporary:
+            privileges_on = scan.visibility.column_privileges(resolved.database, resolved.name)
+        result: list[Row] = []
+        for c in columns:
+            if privileges := ALL_PRIVILEGES if privileges_on is None else privileges_on(c.name):
+                key = column_key(resolved, c) if isinstance(resolved, Table) else ""
+                definition = c.name, type_text(c.type), c.type.collation, "YES" if c.nullable else "NO", key
+                result.append(select((*definition, default_text(c), extra_text(c), privileges, c.comment)))
+        return result
+
+    return ShowPlan(plan_ctx.services, select(_FULL_COLUMNS), rows)
 
 
 def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    resolved = resolve_table(plan_ctx, _parse_target(cur))
+    resolved = resolve_table(plan_ctx, parse_target(cur))
     is_temporary = _is_temporary(plan_ctx, resolved)
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    def rows(scan: Scan) -> list[Row]:
         if not isinstance(resolved, Table):
             return []
-        may_see_column = Visibility(services.engine.catalog, ctx).index_column_filter(resolved.database, resolved.name)
-        parts = statistics_rows(resolved, TableSizes(services), lambda name: is_temporary or may_see_column(name))
+        may_see_column = scan.visibility.index_column_filter(resolved.database, resolved.name)
+        parts = statistics_rows(resolved, TableSizes(scan.services), lambda name: is_temporary or may_see_column(name))
         return [(resolved.name, *part) for part in parts]
 
     columns: list[Heading] = [
-        "Table", ("Non_unique", ColumnType("int")), "Key_name", ("Seq_in_index", bigint()), "Column_name", "Collation",
-        ("Cardinality", bigint(False)), ("Sub_part", bigint(False)), "Packed", "Null", "Index_type", "Comment",
-        ("Index_comment", text(1024)), "Visible", ("Expression", longtext()),
+        "Table", ("Non_unique", INT), "Key_name", ("Seq_in_index", UBIGINT), "Column_name", "Collation",
+        ("Cardinality", BIGINT), ("Sub_part", BIGINT), "Packed", "Null", "Index_type", "Comment",
+        ("Index_comment", text(1024)), "Visible", ("Expression", LONGTEXT),
     ]  # fmt: skip
     plan = ShowPlan(plan_ctx.services, columns, rows)
     if isinstance(resolved, Table):
         plan.refresh = lambda ctx, services: refresh_cardinalities(ctx, services, [resolved])
-    return parse_filter(cur, plan)
+    return plan.parse_filter(cur)
 
 
 def is_mariadb_dump(ctx: SessionContext) -> bool:
@@ -285,91 +260,82 @@ def _get_create_texts(table: Table) -> dict[Hashable, str]:
     return {}
 
 
-def _show_create_table(name: tuple[str, str], ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def _show_create_table(name: tuple[str, str], scan: Scan) -> list[Row]:
     """Return the row of SHOW CREATE TABLE. Sessions share the plan, so this resolves the name and checks privileges."""
-    table = resolve_table(make_runtime_context(services, ctx), name, show_create="TABLE")
+    table = resolve_table(make_runtime_context(scan.services, scan.ctx), name, show_create="TABLE")
     if not isinstance(table, Table):
         raise StalePlanError
-    counter = services.engine.auto_increment.peek(table)
-    is_verbose = ctx.get_variable("show_create_table_verbosity")
-    for_mariadb = is_mariadb_dump(ctx)
-    key = counter, is_verbose, for_mariadb, ctx.settings.tzinfo, ctx.settings.sql_mode
+    counter = scan.services.engine.auto_increment.peek(table)
+    is_verbose = scan.ctx.get_variable("show_create_table_verbosity")
+    for_mariadb = is_mariadb_dump(scan.ctx)
+    key = counter, is_verbose, for_mariadb, scan.ctx.settings.tzinfo, scan.ctx.settings.sql_mode
     texts = _get_create_texts(table)
     if key not in texts:
         texts.clear()
         texts[key] = create_table_text(
             replace(table, options={"ROW_FORMAT": "DYNAMIC", **table.options}) if is_verbose else table,
-            ctx.settings.tzinfo,
+            scan.ctx.settings.tzinfo,
             auto_increment=counter,
             for_mariadb=for_mariadb,
-            is_ansi=SqlMode.ANSI in ctx.settings.sql_mode,
+            is_ansi=SqlMode.ANSI in scan.ctx.settings.sql_mode,
         )
-    return [(table.name, _quote_for_session(texts[key], ctx))]
+    return [(table.name, _quote_for_session(texts[key], scan.ctx))]
 
 
 def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW CREATE, with the cursor after those keywords."""
-    if cur.accept_any("DATABASE", "SCHEMA"):
-        guard = " /*!32312 IF NOT EXISTS*/" if cur.accept_word("IF", "NOT", "EXISTS") else ""
-        name = resolve_database(plan_ctx, cur.expect_database(), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_use)
-        cur.expect_end()
-        database = plan_ctx.catalog.databases.get(name)
-        charset = database.charset if database is not None else "utf8mb4"
-        collation = database.collation if database is not None else "utf8mb4_0900_ai_ci"
-        is_implied = (
-            charset != "utf8mb4" and collation.endswith("_ci") and collation == CHARSETS[charset].default_collation
-        )
-        ddl = (
-            f"CREATE DATABASE{guard} {backtick(name)} /*!40100 DEFAULT CHARACTER SET {charset}"
-            f"{'' if is_implied else f' COLLATE {collation}'} */ "
-            "/*!80016 DEFAULT ENCRYPTION='N' */"
-        )
-        return ShowPlan(
-            plan_ctx.services,
-            ["Database", ("Create Database", text(1024))],
-            lambda ctx, s: [(name, _quote_for_session(ddl, ctx))],
-        )
-    if cur.accept_word("USER"):
+    kind = cur.expect_any("DATABASE", "SCHEMA", "USER", "TABLE", "VIEW", "PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
+    if kind in ("DATABASE", "SCHEMA"):
+        return _show_create_database(cur, plan_ctx)
+    if kind == "USER":
         return _show_create_user(cur, plan_ctx)
-    kind = cur.accept_any("TABLE", "VIEW")
-    if kind is None:
-        program_kind = cur.expect_any("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
-        return plan_show_create_program(program_kind, cur, plan_ctx)
+    if kind not in ("TABLE", "VIEW"):
+        return plan_show_create_program(kind, cur, plan_ctx)
     target = cur.expect_name()
     cur.expect_end()
     resolved = resolve_table(plan_ctx, target, show_create=kind)
+    if isinstance(resolved, View):
+        view_headings = ("View", ("Create View", text(1024)), "character_set_client", "collation_connection")
+        return ShowPlan(plan_ctx.services, view_headings, partial(_show_create_view, resolved))
+    columns = ("Table", ("Create Table", text(1024)))
     if isinstance(resolved, Table):
         if kind == "VIEW":
             raise mysql_error(ER.WRONG_OBJECT, resolved.database, resolved.name, "VIEW")
-        rows = partial(_show_create_table, target)
         is_shared = not resolved.temporary
-        return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], rows, cacheable=is_shared)
-    if isinstance(resolved, View):
-        view = resolved
-        columns: list[Heading] = [
-            "View", ("Create View", text(1024)), "character_set_client", "collation_connection",
-        ]  # fmt: skip
-
-        def view_row(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-            # MariaDB's dump program gets the original text: a view imported from MariaDB must load there again.
-            definition, named = (
-                (strip_view_mark(view.definition), False)
-                if is_mariadb_dump(ctx)
-                else view_text(view, ctx, services, qualified=False)
-            )
-            is_elsewhere, is_ansi = view.database != ctx.database, SqlMode.ANSI in ctx.settings.sql_mode
-            ddl = create_view_text(
-                view, definition, with_columns=not named, with_database=is_elsewhere, is_ansi=is_ansi
-            )
-            return [(view.name, _quote_for_session(ddl, ctx), view.charset, view.collation)]
-
-        return ShowPlan(plan_ctx.services, columns, view_row)
+        return ShowPlan(plan_ctx.services, columns, partial(_show_create_table, target), cacheable=is_shared)
     lines = ",\n".join(f"  {backtick(c.name)} {type_text(c.type)}" for c in resolved)
     # Clients expect a regular table in `mysql` and a temporary table in information_schema.
     system = (target[0] or plan_ctx.database).lower() == "mysql"
     kind, named = ("TABLE", target[1]) if system else ("TEMPORARY TABLE", target[1].upper())
     ddl = f"CREATE {kind} {backtick(named)} (\n{lines}\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb3"
-    return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], lambda ctx, s: [(named, ddl)])
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [(named, ddl)])
+
+
+def _show_create_view(view: View, scan: Scan) -> list[Row]:
+    ctx = scan.ctx
+    if is_mariadb_dump(ctx):  # It gets the original text, because a view imported from MariaDB must load there again.
+        definition, named = strip_view_mark(view.definition), False
+    else:
+        definition, named = view_text(view, ctx, scan.services, qualified=False)
+    is_elsewhere, is_ansi = view.database != ctx.database, SqlMode.ANSI in ctx.settings.sql_mode
+    ddl = create_view_text(view, definition, with_columns=not named, with_database=is_elsewhere, is_ansi=is_ansi)
+    return [(view.name, _quote_for_session(ddl, ctx), view.charset, view.collation)]
+
+
+def _show_create_database(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    guard = " /*!32312 IF NOT EXISTS*/" if cur.accept_word("IF", "NOT", "EXISTS") else ""
+    name = resolve_database(plan_ctx, cur.expect_database(), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_use)
+    cur.expect_end()
+    database = plan_ctx.catalog.databases.get(name)
+    charset = database.charset if database is not None else "utf8mb4"
+    collation = database.collation if database is not None else "utf8mb4_0900_ai_ci"
+    is_implied = charset != "utf8mb4" and collation.endswith("_ci") and collation == CHARSETS[charset].default_collation
+    ddl = (
+        f"CREATE DATABASE{guard} {backtick(name)} /*!40100 DEFAULT CHARACTER SET {charset}"
+        f"{'' if is_implied else f' COLLATE {collation}'} */ /*!80016 DEFAULT ENCRYPTION='N' */"
+    )
+    columns = ("Database", ("Create Database", text(1024)))
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [(name, _quote_for_session(ddl, scan.ctx))])
 
 
 def _show_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -384,9 +350,8 @@ def _show_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         f"CREATE USER {backtick(user.user)}@{backtick(user.host)} IDENTIFIED WITH '{user.plugin}'"
         f"{f' AS {chr(39)}{secret}{chr(39)}' if secret else ''} {format_account_options(user)}"
     )
-    return ShowPlan(
-        plan_ctx.services, [(f"CREATE USER for {user.user}@{user.host}", text(1024))], lambda ctx, s: [(ddl,)]
-    )
+    columns = [(f"CREATE USER for {user.user}@{user.host}", text(1024))]
+    return ShowPlan(plan_ctx.services, columns, lambda scan: [(ddl,)])
 
 
 def check_can_see_account(plan_ctx: PlanContext, account: Account) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.model import Column, View
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.metadata import derive_stored_type
@@ -17,11 +18,12 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
-from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.columns import parse_type
+from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.grammar.operands import is_bare_word
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.ddl.views import is_valid_column_name
 from aurora_mysql.sql.statements.show.expression_text import Printer, Unprintable, window_text
-from aurora_mysql.sql.statements.show.json_table_text import json_table_text
 from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 
 
@@ -48,10 +50,8 @@ def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qu
 def view_columns(view: View, ctx: SessionContext, services: InstanceServices) -> list[Column]:
     """Return the view's columns. For an invalid view, add warning 1356 and return none."""
     try:
-        results = describe_query(
-            parse_stored_view(view.definition, services.engine.catalog, view.database),
-            _make_context(view, ctx, services),
-        )
+        tree = parse_stored_view(view.definition, services.engine.catalog, view.database)
+        results = describe_query(tree, _make_context(view, ctx, services))
     except MySQLError:
         # Omit the cause, which could name tables that the user may not see.
         ctx.warn("Warning", ER.VIEW_INVALID, mysql_error(ER.VIEW_INVALID, view.database, view.name).message)
@@ -137,11 +137,8 @@ class _Printer(Printer):
         return text + self._order_and_limit(node, {})
 
     def _select(self, node: exp.Select) -> str:
-        for part in ("hint", "locks", "operation_modifiers", "into", "kind"):
-            if node.args.get(part):
-                raise Unprintable
         entries = self.names.entries.get(id(node))
-        if entries is None:
+        if entries is None or any(map(node.args.get, ("hint", "locks", "operation_modifiers", "into", "kind"))):
             raise Unprintable
         items: dict[str, str] = {}
         select_list, owner = [], _find_owner(node)
@@ -191,7 +188,7 @@ class _Printer(Printer):
         text = ""
         order = node.args.get("order")
         if order is not None:
-            text += f" order by {self._order(order, items, select_list)}"
+            text += f" order by {self.order(order, items, select_list)}"
         limit, offset = node.args.get("limit"), node.args.get("offset")
         if limit is not None:
             count = limit.args.get("expression")
@@ -199,14 +196,15 @@ class _Printer(Printer):
             text += f" limit {'' if start is None else f'{self.expr(start)},'}{self.expr(count)}"
         return text
 
-    def _order(self, order: exp.Expression, items: dict[str, str], select_list: Sequence[str] = ()) -> str:
+    def order(self, order: exp.Expression, items: dict[str, str] | None = None, select_list: Sequence[str] = ()) -> str:
+        """Format an ORDER BY. Without `items`, it cannot refer to select items."""
         terms = []
         for ordered in order.expressions:
             node = ordered.this if isinstance(ordered, exp.Ordered) else ordered
             desc = " desc" if isinstance(ordered, exp.Ordered) and ordered.args.get("desc") else ""
             if isinstance(node, exp.Column) and not node.table and id(node) not in self.names.columns:
                 # The name refers to a select item. If that item is a column of the same name, print the column.
-                item = items.get(node.name.lower(), "")
+                item = items.get(node.name.lower(), "") if items else ""
                 same = item.endswith(f".{backtick(node.name)}")
                 terms.append((item if same else backtick(node.name)) + desc)
             else:
@@ -254,7 +252,9 @@ class _Printer(Printer):
                 text += f" {backtick(alias.name)}"
             text += "".join(map(_hint_text, node.args.get("hints") or ()))
         elif isinstance(node.this, exp.JSONTable) and alias is not None:
-            text = f"{json_table_text(self, node.this)} {self._alias(alias)}"
+            document = self.expr(node.this.this)
+            columns = _format_json_columns(self, node.this.args["path"], node.this.args["schema"])
+            text = f"json_table({document}, {columns}) {self._alias(alias)}"
         elif isinstance(node, exp.Lateral) and alias is not None:
             text = f"lateral ({self.query(node.this.this)}) {self._alias(alias)}"
         elif isinstance(node, exp.Subquery) and alias is not None:
@@ -284,10 +284,6 @@ class _Printer(Printer):
     def column(self, node: exp.Column) -> str:
         owner = self.names.columns.get(id(node))
         return super().column(node) if owner is None else self.qualified_column(owner)
-
-    def order(self, order: exp.Expression) -> str:
-        """Format an ORDER BY that cannot refer to select items."""
-        return self._order(order, {})
 
 
 class _InvalidViewPrinter(_Printer):
@@ -336,3 +332,26 @@ def _hint_text(hint: exp.Expression) -> str:
 
 def _has_alias(node: exp.Select, name: str) -> bool:
     return any(isinstance(item, exp.Alias) and item.alias == name for item in node.expressions)
+
+
+def _format_json_columns(p: Printer, path: exp.Expression, schema: exp.Expression) -> str:
+    """Format a path of JSON_TABLE with its columns."""
+    return f"{p.expr(path)} columns ({', '.join(_format_json_column(p, column) for column in schema.expressions)})"
+
+
+def _format_json_column(p: Printer, column: exp.Expression) -> str:
+    args = column.args
+    if args.get("nested_schema"):
+        return f"nested path {_format_json_columns(p, args['path'], args['nested_schema'])}"
+    if args.get("ordinality"):
+        return f"{backtick(column.name)} for ordinality"
+    declared = parse_type(TokenCursor.from_sql(args["kind"].sql(dialect="mysql")))
+    text = f"{backtick(column.name)} {type_text(declared)}"
+    if declared.charset and declared.collation:
+        charset, collation = resolve(args.get("charset"), args.get("collation"), (declared.charset, declared.collation))
+        text += f" character set {charset}" + (f" collate {collation}" if args.get("collation") else "")
+    text += f"{' exists' if args.get('exists') else ''} path {p.expr(args['path'])}"
+    for event in ("empty", "error"):
+        if (action := args.get(f"on_{event}")) is not None:
+            text += f" {action.name.lower() if isinstance(action, exp.Var) else f'default {p.expr(action)}'} on {event}"
+    return text

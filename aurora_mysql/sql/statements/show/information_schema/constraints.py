@@ -7,24 +7,23 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, ForeignKey, Table
 from aurora_mysql.catalog.shown_attributes import get_written_check
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.ddl.foreign_keys import find_parent_index
 from aurora_mysql.sql.statements.show.create_statements import escape_expression
 from aurora_mysql.sql.statements.show.expression_text import expression_text
-from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
-from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, integer, longtext
+from aurora_mysql.sql.statements.show.scan import Scan
+from aurora_mysql.sql.statements.show.system_table_builders import INFORMATION_SCHEMA, INT, LONGTEXT, UBIGINT
 from aurora_mysql.util.memoize import attribute_cache
 
 
-def _key_column_usage(
-    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> list[Row]:
+@INFORMATION_SCHEMA.table("key_column_usage", [
+    "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME",
+    "COLUMN_NAME", ("ORDINAL_POSITION", INT), ("POSITION_IN_UNIQUE_CONSTRAINT", UBIGINT), "REFERENCED_TABLE_SCHEMA",
+    "REFERENCED_TABLE_NAME", "REFERENCED_COLUMN_NAME",
+], is_filtered=True)  # fmt: skip
+def _key_column_usage(scan: Scan) -> list[Row]:
     rows: list[Row] = []
-    visibility = Visibility(services.engine.catalog, ctx)
-    for t in visible_tables(ctx, services, name_filter):
-        column_privileges = visibility.column_privileges(t.database, t.name)
+    for t in scan.list_tables():
+        column_privileges = scan.visibility.column_privileges(t.database, t.name)
         keys: list[tuple[str, Sequence[str], ForeignKey | None]]
         keys = [(index.name, index.columns, None) for index in t.indexes if index.declared_unique]
         keys += [(fk.name, fk.columns, fk) for fk in t.foreign_keys]
@@ -36,11 +35,13 @@ def _key_column_usage(
     return rows
 
 
-def _table_constraints(
-    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> list[Row]:
+@INFORMATION_SCHEMA.table("table_constraints", [
+    "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_SCHEMA", "TABLE_NAME", "CONSTRAINT_TYPE",
+    "ENFORCED",
+], is_filtered=True)  # fmt: skip
+def _table_constraints(scan: Scan) -> list[Row]:
     rows: list[Row] = []
-    for t in visible_tables(ctx, services, name_filter):
+    for t in scan.list_tables():
         entries = [
             (i.name, "PRIMARY KEY" if i.name == "PRIMARY" else "UNIQUE", "YES") for i in t.indexes if i.declared_unique
         ]
@@ -50,14 +51,16 @@ def _table_constraints(
     return rows
 
 
-def _referential_constraints(
-    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
-) -> list[Row]:
-    catalog = services.engine.catalog
+@INFORMATION_SCHEMA.table("referential_constraints", [
+    "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "UNIQUE_CONSTRAINT_CATALOG",
+    "UNIQUE_CONSTRAINT_SCHEMA", "UNIQUE_CONSTRAINT_NAME", "MATCH_OPTION", "UPDATE_RULE", "DELETE_RULE", "TABLE_NAME",
+    "REFERENCED_TABLE_NAME",
+], is_filtered=True)  # fmt: skip
+def _referential_constraints(scan: Scan) -> list[Row]:
     rows: list[Row] = []
-    for t in visible_tables(ctx, services, name_filter):
+    for t in scan.list_tables():
         for fk in t.foreign_keys:
-            parent = catalog.table(fk.ref_database, fk.ref_table)
+            parent = scan.catalog.table(fk.ref_database, fk.ref_table)
             index = None if parent is None else find_parent_index(parent, fk.ref_columns)
             key = index.name if index is not None and index.unique else None
             rows.append(
@@ -67,8 +70,11 @@ def _referential_constraints(
     return rows
 
 
-def _checks(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
-    return [row for table in visible_tables(ctx, services, name_filter) if table.checks for row in _list_checks(table)]
+@INFORMATION_SCHEMA.table("check_constraints", [
+    "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", ("CHECK_CLAUSE", LONGTEXT),
+], is_filtered=True)  # fmt: skip
+def _checks(scan: Scan) -> list[Row]:
+    return [row for table in scan.list_tables() if table.checks for row in _list_checks(table)]
 
 
 @attribute_cache
@@ -77,33 +83,3 @@ def _list_checks(table: Table) -> list[Row]:
         ("def", table.database, check.name, escape_expression(expression_text(get_written_check(table, check))))
         for check in table.checks_by_name
     ]
-
-
-RELATIONS: dict[str, SystemTable] = {
-    "key_column_usage": SystemTable(
-        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_CATALOG", "TABLE_SCHEMA",
-                   "TABLE_NAME", "COLUMN_NAME", ("ORDINAL_POSITION", integer()),
-                   ("POSITION_IN_UNIQUE_CONSTRAINT", bigint()), "REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME",
-                   "REFERENCED_COLUMN_NAME"),
-        _key_column_usage,
-        _key_column_usage,
-    ),
-    "table_constraints": SystemTable(
-        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_SCHEMA", "TABLE_NAME",
-                   "CONSTRAINT_TYPE", "ENFORCED"),
-        _table_constraints,
-        _table_constraints,
-    ),
-    "referential_constraints": SystemTable(
-        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "UNIQUE_CONSTRAINT_CATALOG",
-                   "UNIQUE_CONSTRAINT_SCHEMA", "UNIQUE_CONSTRAINT_NAME", "MATCH_OPTION", "UPDATE_RULE", "DELETE_RULE",
-                   "TABLE_NAME", "REFERENCED_TABLE_NAME"),
-        _referential_constraints,
-        _referential_constraints,
-    ),
-    "check_constraints": SystemTable(
-        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", ("CHECK_CLAUSE", longtext())),
-        _checks,
-        _checks,
-    ),
-}  # fmt: skip

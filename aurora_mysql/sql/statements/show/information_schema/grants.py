@@ -1,11 +1,15 @@
-"""The privilege and role tables of information_schema and mysql."""
+"""The account, privilege and role tables of information_schema and mysql."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator
+from functools import partial
 
+from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, AccountControls, read_controls
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level
 from aurora_mysql.catalog.engine_versions import EngineVersion
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import (
     ALL,
@@ -18,10 +22,17 @@ from aurora_mysql.sql.access.privileges import (
     mandatory_roles,
     privileges_of,
 )
-from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
-from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.show.system_table_builders import columns_of, datetime_type, empty, integer, text
+from aurora_mysql.sql.statements.show.scan import Scan
+from aurora_mysql.sql.statements.show.system_table_builders import (
+    DATETIME,
+    INFORMATION_SCHEMA,
+    INT,
+    LONGTEXT,
+    MYSQL,
+    UBIGINT,
+    text,
+    to_datetime,
+)
 
 PRIVILEGE_COLUMNS = [
     "Select", "Insert", "Update", "Delete", "Create", "Drop", "Reload", "Shutdown", "Process", "File", "Grant",
@@ -40,7 +51,7 @@ _PRIVILEGE_BY_COLUMN = {
 }  # fmt: skip
 
 
-def privilege_flags(grant: Grant | None, columns: list[str]) -> list[str]:
+def _privilege_flags(grant: Grant | None, columns: list[str]) -> list[str]:
     """Return 'Y' or 'N' for each privilege column."""
     if grant is None:
         return ["N"] * len(columns)
@@ -71,43 +82,43 @@ def _yes_no(value: bool) -> str:
     return "YES" if value else "NO"
 
 
-def _visible_grants(ctx: SessionContext, services: InstanceServices) -> list[Grant]:
+def _visible_grants(scan: Scan) -> list[Grant]:
     """Return the account's own grants, or all grants if it may read the mysql schema's grant tables.
 
     Every account has a global grant, which may be empty.
     """
-    catalog = services.engine.catalog
-    only_account = None if Visibility(catalog, ctx).can_see_accounts() else (ctx.user.user, ctx.user.host)
-    empty_grants = {(*account, "", ""): Grant(*account, "", "", frozenset()) for account in catalog.users}
-    return [
-        grant
-        for grant in (empty_grants | dict(catalog.grants)).values()
-        if only_account in (None, (grant.user, grant.host))
-    ]
+    sees_all = scan.visibility.can_see_accounts()
+    empty_grants = {(*account, "", ""): Grant(*account, "", "", frozenset()) for account in scan.catalog.users}
+    grants = empty_grants | dict(scan.catalog.grants)
+    return [grant for grant in grants.values() if sees_all or (grant.user, grant.host) == scan.account]
 
 
-def _privilege_table(*scope: str) -> SystemTable:
-    """Define the table of the grants that name nothing, a database, or also a table. `scope` has those columns."""
-
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        version = services.engine_version
-        result: list[Row] = []
-        for grant in _visible_grants(ctx, services):
-            where = list(filter(None, (grant.database, grant.table)))
-            has_only_columns = grant.table and grant.columns and not grant.privileges
-            if len(where) == len(scope) and parse_routine_level(grant.table) is None and not has_only_columns:
-                for name in _privilege_names(grant, version):
-                    result.append((_grantee(grant), "def", *where, name, _yes_no(_is_grantable(grant, name, version))))
-        return result
-
-    columns = columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", *scope, "PRIVILEGE_TYPE", "IS_GRANTABLE")
-    return SystemTable(columns, rows)
+def _list_privileges(name_count: int, scan: Scan) -> list[Row]:
+    """Return the rows for the grants that name nothing (0), a database (1), or also a table (2)."""
+    version = scan.catalog.engine_version
+    rows: list[Row] = []
+    for grant in _visible_grants(scan):
+        where = list(filter(None, (grant.database, grant.table)))
+        has_only_columns = grant.table and grant.columns and not grant.privileges
+        if len(where) == name_count and parse_routine_level(grant.table) is None and not has_only_columns:
+            for name in _privilege_names(grant, version):
+                rows.append((_grantee(grant), "def", *where, name, _yes_no(_is_grantable(grant, name, version))))
+    return rows
 
 
-def _column_privileges(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+_GRANTEE = (("GRANTEE", text(292)), "TABLE_CATALOG")
+_PRIVILEGE = ("PRIVILEGE_TYPE", "IS_GRANTABLE")
+_TABLE = ("TABLE_SCHEMA", "TABLE_NAME")
+INFORMATION_SCHEMA.add("user_privileges", [*_GRANTEE, *_PRIVILEGE], partial(_list_privileges, 0))
+INFORMATION_SCHEMA.add("schema_privileges", [*_GRANTEE, "TABLE_SCHEMA", *_PRIVILEGE], partial(_list_privileges, 1))
+INFORMATION_SCHEMA.add("table_privileges", [*_GRANTEE, *_TABLE, *_PRIVILEGE], partial(_list_privileges, 2))
+
+
+@INFORMATION_SCHEMA.table("column_privileges", [*_GRANTEE, *_TABLE, "COLUMN_NAME", *_PRIVILEGE])
+def _column_privileges(scan: Scan) -> list[Row]:
     return [
         (_grantee(g), "def", g.database, g.table, column, name, _yes_no(g.grant_option))
-        for g in _visible_grants(ctx, services)
+        for g in _visible_grants(scan)
         for name, column in sorted(g.columns, key=lambda pair: (pair[1], pair[0]))
     ]
 
@@ -115,52 +126,52 @@ def _column_privileges(ctx: SessionContext, services: InstanceServices) -> list[
 # -- roles ----------------------------------------------------------------------------------------------------------
 
 
-def _walk_roles(ctx: SessionContext, services: InstanceServices) -> Iterator[tuple[Account, Account, bool, bool]]:
-    """Yield (grantee, role, ADMIN option, mandatory) for the session's account, then recursively for its roles."""
-    catalog = services.engine.catalog
-    mandatory = mandatory_roles(catalog)
-    queue: list[Account] = [(ctx.user.user, ctx.user.host)]
+_GRANTOR = ("GRANTOR", "GRANTOR_HOST", "GRANTEE", "GRANTEE_HOST")
+_APPLICABLE_ROLE_COLUMNS = (
+    "USER", "HOST", "GRANTEE", "GRANTEE_HOST", "ROLE_NAME", "ROLE_HOST", "IS_GRANTABLE", "IS_DEFAULT", "IS_MANDATORY"
+)  # fmt: skip
+
+
+@INFORMATION_SCHEMA.table("applicable_roles", _APPLICABLE_ROLE_COLUMNS)
+def _applicable_roles(scan: Scan) -> list[Row]:
+    """Return the roles of the session's account, and then recursively those of its roles."""
+    mandatory = mandatory_roles(scan.catalog)
+    queue = [scan.account]
+    rows: list[Row] = []
     for grantee in queue:
-        if len(queue) == 1:
-            roles = granted_roles(catalog, grantee)
+        if grantee == scan.account:
+            roles = granted_roles(scan.catalog, grantee)
         else:
-            roles = {(name, host): admin for name, host, admin in catalog.users[grantee].roles}
+            roles = {(name, host): admin for name, host, admin in scan.catalog.users[grantee].roles}
         for role, admin in sorted(roles.items()):
-            yield grantee, role, admin, role in mandatory
+            flags = map(_yes_no, (admin, _is_default_role(scan, grantee, role), role in mandatory))
+            rows.append((*scan.account, *grantee, *role, *flags))
             if role not in queue:
                 queue.append(role)
-
-
-def _applicable_roles(*, admin_only: bool) -> Rows:
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        users = services.engine.catalog.users
-        result: list[Row] = []
-        for grantee, role, admin, mandatory in _walk_roles(ctx, services):
-            user = users.get(grantee)
-            default = user is not None and role in user.default_roles
-            if admin or not admin_only:
-                flags = map(_yes_no, (admin, default, mandatory))
-                result.append((ctx.user.user, ctx.user.host, *grantee, *role, *flags))
-        return result
-
     return rows
 
 
-def _enabled_roles(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    catalog = services.engine.catalog
-    account = (ctx.user.user, ctx.user.host)
-    user = catalog.users.get(account)
-    defaults = user.default_roles if user is not None else ()
+@INFORMATION_SCHEMA.table("administrable_role_authorizations", _APPLICABLE_ROLE_COLUMNS)
+def _administrable_roles(scan: Scan) -> list[Row]:
+    return [row for row in _applicable_roles(scan) if row[_APPLICABLE_ROLE_COLUMNS.index("IS_GRANTABLE")] == "YES"]
+
+
+def _is_default_role(scan: Scan, account: Account, role: Account) -> bool:
+    user = scan.catalog.users.get(account)
+    return user is not None and role in user.default_roles
+
+
+@INFORMATION_SCHEMA.table("enabled_roles", ["ROLE_NAME", "ROLE_HOST", "IS_DEFAULT", "IS_MANDATORY"])
+def _enabled_roles(scan: Scan) -> list[Row]:
     return [
-        (*role, _yes_no(role in defaults), _yes_no(role in mandatory_roles(catalog)))
-        for role in sorted(accounts_of(catalog, ctx) - {account})
+        (*role, _yes_no(_is_default_role(scan, scan.account, role)), _yes_no(role in mandatory_roles(scan.catalog)))
+        for role in sorted(accounts_of(scan.catalog, scan.ctx) - {scan.account})
     ]
 
 
-def _role_grants(ctx: SessionContext, services: InstanceServices) -> Iterator[Grant]:
-    catalog = services.engine.catalog
-    roles = accounts_of(catalog, ctx) - {(ctx.user.user, ctx.user.host)}
-    return (g for g in catalog.grants.values() if (g.user, g.host) in roles and g.table)
+def _role_grants(scan: Scan) -> Iterator[Grant]:
+    roles = accounts_of(scan.catalog, scan.ctx) - {scan.account}
+    return (g for g in scan.catalog.grants.values() if (g.user, g.host) in roles and g.table)
 
 
 def _role_grant_row(grant: Grant, *objects: str, names: Iterable[str]) -> Row:
@@ -169,19 +180,19 @@ def _role_grant_row(grant: Grant, *objects: str, names: Iterable[str]) -> Row:
     return ("", "", grant.user, grant.host, "def", grant.database, *objects, privileges, _yes_no(grant.grant_option))
 
 
-def _role_table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+@INFORMATION_SCHEMA.table("role_table_grants", [*_GRANTOR, "TABLE_CATALOG", *_TABLE, *_PRIVILEGE])
+def _role_table_grants(scan: Scan) -> list[Row]:
     return [
-        _role_grant_row(g, g.table, names=_privilege_names(g, services.engine_version))
-        for g in _role_grants(ctx, services)
+        _role_grant_row(g, g.table, names=_privilege_names(g, scan.catalog.engine_version))
+        for g in _role_grants(scan)
         if g.privileges and parse_routine_level(g.table) is None
     ]
 
 
-def _role_column_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+@INFORMATION_SCHEMA.table("role_column_grants", [*_GRANTOR, "TABLE_CATALOG", *_TABLE, "COLUMN_NAME", *_PRIVILEGE])
+def _role_column_grants(scan: Scan) -> list[Row]:
     return [
-        _role_grant_row(g, g.table, column, names=names)
-        for g in _role_grants(ctx, services)
-        for column, names in _by_column(g)
+        _role_grant_row(g, g.table, column, names=names) for g in _role_grants(scan) for column, names in _by_column(g)
     ]
 
 
@@ -192,57 +203,61 @@ def _by_column(grant: Grant) -> list[tuple[str, list[str]]]:
     return sorted(by_column.items())
 
 
-def _role_routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+@INFORMATION_SCHEMA.table("role_routine_grants", [
+    *_GRANTOR, "SPECIFIC_CATALOG", "SPECIFIC_SCHEMA", "SPECIFIC_NAME", *_PRIVILEGE,
+])  # fmt: skip
+def _role_routine_grants(scan: Scan) -> list[Row]:
     return [
-        _role_grant_row(g, routine[1], names=_privilege_names(g, services.engine_version))
-        for g in _role_grants(ctx, services)
+        _role_grant_row(g, routine[1], names=_privilege_names(g, scan.catalog.engine_version))
+        for g in _role_grants(scan)
         if (routine := parse_routine_level(g.table)) is not None
     ]
-
-
-_APPLICABLE_ROLE_COLUMNS = columns_of(
-    "USER", "HOST", "GRANTEE", "GRANTEE_HOST", "ROLE_NAME", "ROLE_HOST", "IS_GRANTABLE", "IS_DEFAULT", "IS_MANDATORY"
-)
-_GRANTOR_COLUMNS = ("GRANTOR", "GRANTOR_HOST", "GRANTEE", "GRANTEE_HOST")
-
-RELATIONS: dict[str, SystemTable] = {
-    "user_privileges": _privilege_table(),
-    "schema_privileges": _privilege_table("TABLE_SCHEMA"),
-    "table_privileges": _privilege_table("TABLE_SCHEMA", "TABLE_NAME"),
-    "column_privileges": SystemTable(
-        columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME",
-                   "PRIVILEGE_TYPE", "IS_GRANTABLE"),
-        _column_privileges,
-    ),
-    "applicable_roles": SystemTable(_APPLICABLE_ROLE_COLUMNS, _applicable_roles(admin_only=False)),
-    "administrable_role_authorizations": SystemTable(_APPLICABLE_ROLE_COLUMNS, _applicable_roles(admin_only=True)),
-    "enabled_roles": SystemTable(
-        columns_of("ROLE_NAME", "ROLE_HOST", "IS_DEFAULT", "IS_MANDATORY"), _enabled_roles
-    ),
-    "role_table_grants": SystemTable(
-        columns_of(*_GRANTOR_COLUMNS, "TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME", "PRIVILEGE_TYPE", "IS_GRANTABLE"),
-        _role_table_grants,
-    ),
-    "role_column_grants": SystemTable(
-        columns_of(*_GRANTOR_COLUMNS, "TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME", "PRIVILEGE_TYPE",
-                   "IS_GRANTABLE"),
-        _role_column_grants,
-    ),
-    "role_routine_grants": SystemTable(
-        columns_of(*_GRANTOR_COLUMNS, "SPECIFIC_CATALOG", "SPECIFIC_SCHEMA", "SPECIFIC_NAME", "PRIVILEGE_TYPE",
-                   "IS_GRANTABLE"),
-        _role_routine_grants,
-    ),
-}  # fmt: skip
 
 
 # -- mysql ----------------------------------------------------------------------------------------------------------
 
 
-def _databases(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+#: In mysql.user, the privileges for roles are apart from the others.
+_ROLES_START = PRIVILEGE_COLUMNS.index("Create_role")
+
+
+@MYSQL.table("user", [
+    "Host", "User", *(f"{name}_priv" for name in PRIVILEGE_COLUMNS[:_ROLES_START]), "ssl_type",
+    *((name, ColumnType("blob")) for name in ("ssl_cipher", "x509_issuer", "x509_subject")), ("max_questions", UBIGINT),
+    ("max_updates", UBIGINT), ("max_connections", UBIGINT), ("max_user_connections", UBIGINT), "plugin",
+    ("authentication_string", LONGTEXT), "password_expired", ("password_last_changed", DATETIME),
+    ("password_lifetime", INT), "account_locked", *(f"{name}_priv" for name in PRIVILEGE_COLUMNS[_ROLES_START:]),
+    ("Password_reuse_history", INT), ("Password_reuse_time", INT), "Password_require_current",
+    ("User_attributes", LONGTEXT),
+])  # fmt: skip
+def _users(scan: Scan) -> list[Row]:
+    rows = []
+    for user in scan.catalog.users.values():
+        controls = read_controls(user)
+        changed_s, lifetime_days = controls.password_changed_s, controls.lifetime_days
+        privileges = _privilege_flags(scan.catalog.grants.get((user.user, user.host, "", "")), PRIVILEGE_COLUMNS)
+        rows.append(
+            (user.host, user.user, *privileges[:_ROLES_START], "ANY" if user.require_ssl else "", b"", b"", b"", 0, 0,
+             controls.max_connections_per_hour, controls.max_user_connections, user.plugin, user.auth_string,
+             "Y" if user.password_expired else "N", to_datetime(changed_s) if changed_s else None,
+             None if lifetime_days == DEFAULT_LIFETIME else lifetime_days, "Y" if user.locked else "N",
+             *privileges[_ROLES_START:], None, None, None, _format_user_attributes(controls))
+        )  # fmt: skip
+    return rows
+
+
+def _format_user_attributes(controls: AccountControls) -> str | None:
+    if not (controls.failed_login_attempts or controls.lock_days):
+        return None
+    policy = {"failed_login_attempts": controls.failed_login_attempts, "password_lock_time_days": controls.lock_days}
+    return json.dumps({"Password_locking": policy})
+
+
+@MYSQL.table("db", ["Host", "Db", "User", *(f"{name}_priv" for name in _DATABASE_PRIVILEGE_COLUMNS)])
+def _databases(scan: Scan) -> list[Row]:
     return [
-        (g.host, g.database, g.user, *privilege_flags(g, _DATABASE_PRIVILEGE_COLUMNS))
-        for g in services.engine.catalog.grants.values()
+        (g.host, g.database, g.user, *_privilege_flags(g, _DATABASE_PRIVILEGE_COLUMNS))
+        for g in scan.catalog.grants.values()
         if g.database and not g.table
     ]
 
@@ -258,96 +273,73 @@ def _format_privilege_set(names: list[str] | frozenset[str], option: bool = Fals
     return ",".join(member for member in _SET_MEMBERS if (option if member == "Grant" else member.upper() in names))
 
 
-def _table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    version = services.engine_version
-    return [
-        (g.host, g.database, g.user, g.table, "", None,
-         _format_privilege_set(privileges_of(g, version), g.grant_option),
-         _format_privilege_set(frozenset(name for name, _ in g.columns)))
-        for g in services.engine.catalog.grants.values()
-        if g.table and parse_routine_level(g.table) is None
-    ]  # fmt: skip
+def _format_grant(grant: Grant, scan: Scan) -> str:
+    return _format_privilege_set(privileges_of(grant, scan.catalog.engine_version), grant.grant_option)
 
 
-def _column_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+@MYSQL.table("tables_priv", [
+    "Host", "Db", "User", "Table_name", "Grantor", ("Timestamp", DATETIME), ("Table_priv", text(256)),
+    ("Column_priv", text(256)),
+])  # fmt: skip
+def _table_grants(scan: Scan) -> list[Row]:
+    rows: list[Row] = []
+    for g in scan.catalog.grants.values():
+        if g.table and parse_routine_level(g.table) is None:
+            on_columns = _format_privilege_set([name for name, _ in g.columns])
+            rows.append((g.host, g.database, g.user, g.table, "", None, _format_grant(g, scan), on_columns))
+    return rows
+
+
+@MYSQL.table("columns_priv", [
+    "Host", "Db", "User", "Table_name", "Column_name", ("Timestamp", DATETIME), ("Column_priv", text(256)),
+])  # fmt: skip
+def _column_grants(scan: Scan) -> list[Row]:
     return [
         (g.host, g.database, g.user, g.table, column, None, _format_privilege_set(names))
-        for g in services.engine.catalog.grants.values()
+        for g in scan.catalog.grants.values()
         for column, names in _by_column(g)
     ]
 
 
-def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    version = services.engine_version
+@MYSQL.table("procs_priv", [
+    "Host", "Db", "User", "Routine_name", "Routine_type", "Grantor", ("Proc_priv", text(256)), ("Timestamp", DATETIME),
+])  # fmt: skip
+def _routine_grants(scan: Scan) -> list[Row]:
     return [
-        (
-            g.host,
-            g.database,
-            g.user,
-            routine[1],
-            routine[0],
-            "",
-            _format_privilege_set(privileges_of(g, version), g.grant_option),
-            None,
-        )
-        for g in services.engine.catalog.grants.values()
+        (g.host, g.database, g.user, routine[1], routine[0], "", _format_grant(g, scan), None)
+        for g in scan.catalog.grants.values()
         if (routine := parse_routine_level(g.table)) is not None
     ]
 
 
-def _global_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    version = services.engine_version
+@MYSQL.table("global_grants", ["USER", "HOST", "PRIV", "WITH_GRANT_OPTION"])
+def _global_grants(scan: Scan) -> list[Row]:
+    version = scan.catalog.engine_version
     return [
         (g.user, g.host, name, "Y" if _is_grantable(g, name, version) else "N")
-        for g in services.engine.catalog.grants.values()
+        for g in scan.catalog.grants.values()
         if not g.database
         for name in _privilege_names(g, version)
         if name in DYNAMIC_PRIVILEGES
     ]
 
 
-def _role_edges(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+@MYSQL.table("role_edges", ["FROM_HOST", "FROM_USER", "TO_HOST", "TO_USER", "WITH_ADMIN_OPTION"])
+def _role_edges(scan: Scan) -> list[Row]:
     return [
         (host, name, u.host, u.user, "Y" if admin else "N")
-        for u in services.engine.catalog.users.values()
+        for u in scan.catalog.users.values()
         for name, host, admin in u.roles
     ]
 
 
-def _default_roles(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    return [
-        (u.host, u.user, host, name) for u in services.engine.catalog.users.values() for name, host in u.default_roles
-    ]
+@MYSQL.table("default_roles", ["HOST", "USER", "DEFAULT_ROLE_HOST", "DEFAULT_ROLE_USER"])
+def _default_roles(scan: Scan) -> list[Row]:
+    return [(u.host, u.user, host, name) for u in scan.catalog.users.values() for name, host in u.default_roles]
 
 
-MYSQL: dict[str, SystemTable] = {
-    "db": SystemTable(
-        columns_of("Host", "Db", "User", *(f"{name}_priv" for name in _DATABASE_PRIVILEGE_COLUMNS)), _databases
-    ),
-    "tables_priv": SystemTable(
-        columns_of("Host", "Db", "User", "Table_name", "Grantor", ("Timestamp", datetime_type()),
-            ("Table_priv", text(256)),
-                   ("Column_priv", text(256))),
-        _table_grants,
-    ),
-    "columns_priv": SystemTable(
-        columns_of("Host", "Db", "User", "Table_name", "Column_name", ("Timestamp", datetime_type()),
-                   ("Column_priv", text(256))),
-        _column_grants,
-    ),
-    "procs_priv": SystemTable(
-        columns_of("Host", "Db", "User", "Routine_name", "Routine_type", "Grantor", ("Proc_priv", text(256)),
-                   ("Timestamp", datetime_type())),
-        _routine_grants,
-    ),
-    # There are no proxy users.
-    "proxies_priv": empty("Host", "User", "Proxied_host", "Proxied_user", ("With_grant", integer()),
-                          ("Grantor", text(288)), ("Timestamp", datetime_type())),
-    "global_grants": SystemTable(columns_of("USER", "HOST", "PRIV", "WITH_GRANT_OPTION"), _global_grants),
-    "role_edges": SystemTable(
-        columns_of("FROM_HOST", "FROM_USER", "TO_HOST", "TO_USER", "WITH_ADMIN_OPTION"), _role_edges
-    ),
-    "default_roles": SystemTable(
-        columns_of("HOST", "USER", "DEFAULT_ROLE_HOST", "DEFAULT_ROLE_USER"), _default_roles
-    ),
-}  # fmt: skip
+# There are no proxy users.
+MYSQL.add("proxies_priv", [
+    "Host", "User", "Proxied_host", "Proxied_user", ("With_grant", INT), ("Grantor", text(288)),
+    ("Timestamp", DATETIME),
+])  # fmt: skip

@@ -5,17 +5,15 @@ from __future__ import annotations
 from functools import cache
 
 from aurora_mysql.catalog.engine_versions import MYSQL_84, EngineVersion
-from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.inverted_indexes import STOP_WORDS
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.context.variables.variable_definitions import Effect, Variable, list_variables
 from aurora_mysql.sql.functions.registry import FUNCTIONS, UNLIMITED, Function
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.parse.tokens.keywords import KEYWORDS_ADDED_IN_84, RESERVED, RESERVED_BY_84, RESERVED_BY_MYSQL
-from aurora_mysql.sql.statements.show.system_table_builders import columns_of, integer, longtext, text
+from aurora_mysql.sql.statements.show.scan import Scan
+from aurora_mysql.sql.statements.show.system_table_builders import INFORMATION_SCHEMA, INT, LONGTEXT, MYSQL, UINT, text
 
-_ID = ColumnType("int", unsigned=True)
 _CATEGORIES = ("Functions", "System Variables", "Reserved Words")
 _SCOPES = {"global": "global", "session": "session", "both": "global and session"}
 _EFFECTS = {
@@ -56,37 +54,31 @@ def _help_topics(version: EngineVersion) -> list[Row]:
     return [(number, *topic, "", "") for number, topic in enumerate(topics)]
 
 
-def _list_keywords(version: EngineVersion) -> list[Row]:
-    words = KEYWORDS | KEYWORDS_ADDED_IN_84 if version >= MYSQL_84 else KEYWORDS
+@INFORMATION_SCHEMA.table("keywords", [("WORD", text(128)), ("RESERVED", INT)])
+def _keywords(scan: Scan) -> list[Row]:
+    words = KEYWORDS | KEYWORDS_ADDED_IN_84 if scan.catalog.engine_version >= MYSQL_84 else KEYWORDS
     reserved = RESERVED | RESERVED_BY_MYSQL | RESERVED_BY_84
     return [(word, int(word in reserved)) for word in sorted(words)]
 
 
-RELATIONS: dict[str, SystemTable] = {
-    "keywords": SystemTable(
-        columns_of(("WORD", text(128)), ("RESERVED", integer())),
-        lambda ctx, services: _list_keywords(services.engine_version),
-    ),
-    "innodb_ft_default_stopword": SystemTable(
-        columns_of(("value", text(18))), lambda ctx, services: [(word,) for word in sorted(STOP_WORDS)]
-    ),
-}
-MYSQL: dict[str, SystemTable] = {
-    "help_topic": SystemTable(
-        columns_of(("help_topic_id", _ID), "name", ("help_category_id", _ID), ("description", longtext()),
-                   ("example", longtext()), ("url", longtext())),
-        lambda ctx, services: list(_help_topics(services.engine_version)),
-    ),
-    "help_category": SystemTable(
-        columns_of(("help_category_id", _ID), "name", ("parent_category_id", _ID), ("url", longtext())),
-        lambda ctx, services: [(number, name, None, "") for number, name in enumerate(_CATEGORIES)],
-    ),
-    "help_keyword": SystemTable(
-        columns_of(("help_keyword_id", _ID), "name"),
-        lambda ctx, services: [topic[:2] for topic in _help_topics(services.engine_version)]
-    ),
-    "help_relation": SystemTable(
-        columns_of(("help_topic_id", _ID), ("help_keyword_id", _ID)),
-        lambda ctx, services: [(topic[0], topic[0]) for topic in _help_topics(services.engine_version)],
-    ),
-}  # fmt: skip
+@INFORMATION_SCHEMA.table("innodb_ft_default_stopword", [("value", text(18))])
+def _innodb_ft_default_stopword(scan: Scan) -> list[Row]:
+    return [(word,) for word in sorted(STOP_WORDS)]
+
+
+@MYSQL.table("help_topic", [
+    ("help_topic_id", UINT), "name", ("help_category_id", UINT), ("description", LONGTEXT), ("example", LONGTEXT),
+    ("url", LONGTEXT),
+])  # fmt: skip
+def _topics(scan: Scan) -> list[Row]:
+    return list(_help_topics(scan.catalog.engine_version))
+
+
+@MYSQL.table("help_category", [("help_category_id", UINT), "name", ("parent_category_id", UINT), ("url", LONGTEXT)])
+def _categories(scan: Scan) -> list[Row]:
+    return [(number, name, None, "") for number, name in enumerate(_CATEGORIES)]
+
+
+_KEYWORD_ID = ("help_keyword_id", UINT)
+MYSQL.add("help_keyword", [_KEYWORD_ID, "name"], lambda scan: [topic[:2] for topic in _topics(scan)])
+MYSQL.add("help_relation", [("help_topic_id", UINT), _KEYWORD_ID], lambda scan: [(t[0], t[0]) for t in _topics(scan)])

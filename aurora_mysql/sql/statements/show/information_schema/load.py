@@ -13,23 +13,23 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.load_history.history_file import HOUR, MINUTE, round_down
 from aurora_mysql.load_history.model import Period
 from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid, Histories
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import check_can_see_sessions
-from aurora_mysql.sql.context.services import InstanceServices, SystemTable
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.show.system_table_builders import (
-    bigint,
-    columns_of,
-    datetime_type,
-    double,
-    longtext,
-    no_rows,
+    DATETIME,
+    DATETIME_US,
+    DOUBLE,
+    INFORMATION_SCHEMA,
+    LONGTEXT,
+    UBIGINT,
     text,
+    to_datetime,
 )
 
-Row = tuple[Value, ...]
-#: Returns the rows of one period. The second argument converts a Unix time.
-ListRows = Callable[[Period, Callable[[float], dt.datetime]], Iterator[Row]]
+#: Returns the rows of one period. The second argument is the session's time zone.
+_ListPeriod = Callable[[Period, dt.tzinfo], Iterator[Row]]
 
 #: A table has the newest rows up to this number.
 MAX_ROWS = 100_000
@@ -37,8 +37,8 @@ MAX_ROWS = 100_000
 _MINUTES_S = 24 * HOUR
 
 
-def _list_load(period: Period, convert: Callable[[float], dt.datetime]) -> Iterator[Row]:
-    start, length_s = convert(period.start_s), period.end_s - period.start_s
+def _list_load(period: Period, zone: dt.tzinfo) -> Iterator[Row]:
+    start, length_s = to_datetime(period.start_s, zone), period.end_s - period.start_s
     for (instance, wait, key, database, user, host, blocker_key), seconds in period.seconds.items():
         statement, blocker = period.statements.get(key), period.blockers.get(blocker_key)
         known = (None,) * 4 if statement is None else (
@@ -48,24 +48,35 @@ def _list_load(period: Period, convert: Callable[[float], dt.datetime]) -> Itera
         yield start, length_s, instance, wait, float(seconds), user, host, database or None, *known, blocking_id
 
 
-def _list_blockers(period: Period, convert: Callable[[float], dt.datetime]) -> Iterator[Row]:
+def _list_blockers(period: Period, zone: dt.tzinfo) -> Iterator[Row]:
     blocked_s = period.sum_by(lambda activity: activity.blocker)
     for key, it in period.blockers.items():
         yield (
-            convert(it.first_seen_s), convert(it.last_seen_s), it.instance, it.connection_id, it.user, it.host,
-            it.database or None, it.lock, float(blocked_s[key]), it.state, it.state_s, it.transaction_age_s,
-            it.statement or None, it.blocked_by or None,
+            to_datetime(it.first_seen_s, zone), to_datetime(it.last_seen_s, zone), it.instance, it.connection_id,
+            it.user, it.host, it.database or None, it.lock, float(blocked_s[key]), it.state, it.state_s,
+            it.transaction_age_s, it.statement or None, it.blocked_by or None,
         )  # fmt: skip
 
 
-def _list_deadlocks(period: Period, convert: Callable[[float], dt.datetime]) -> Iterator[Row]:
+def _list_deadlocks(period: Period, zone: dt.tzinfo) -> Iterator[Row]:
     for time_s, instance, participants in period.deadlocks:
+        detected = to_datetime(time_s, zone)
         for it in participants:
-            statement = it.statement or None
-            yield convert(time_s), instance, it.connection_id, it.user, it.host, it.lock, statement, int(it.is_victim)
+            yield (
+                detected,
+                instance,
+                it.connection_id,
+                it.user,
+                it.host,
+                it.lock,
+                it.statement or None,
+                int(it.is_victim),
+            )
 
 
-def _read_rows(histories: Histories, list_rows: ListRows, ctx: SessionContext, problems: dict[str, str]) -> list[Row]:
+def _read_rows(
+    histories: Histories, list_rows: _ListPeriod, ctx: SessionContext, problems: dict[str, str]
+) -> list[Row]:
     """Return the newest rows of all instances, and one more than MAX_ROWS if there are more. KILL ends this."""
     now_s = int(time.time())
     boundary_s = round_down(now_s - _MINUTES_S, HOUR)
@@ -77,19 +88,16 @@ def _read_rows(histories: Histories, list_rows: ListRows, ctx: SessionContext, p
     hours = (Grid(end_s - week_s, end_s, HOUR) for end_s in range(boundary_s, now_s - MAX_RETENTION_S, -week_s))
     instances = histories.list_instances()
 
-    def convert(time_s: float) -> dt.datetime:
-        return dt.datetime.fromtimestamp(time_s, ctx.settings.tzinfo).replace(tzinfo=None)
-
     def read(grid: Grid) -> Iterator[Row]:
         if ctx.kill_query:
             raise mysql_error(ER.QUERY_INTERRUPTED)
         periods = sorted(histories.read(instances, grid, problems), key=lambda period: -period.start_s)
-        return chain.from_iterable(list_rows(period, convert) for period in periods)
+        return chain.from_iterable(list_rows(period, ctx.settings.tzinfo) for period in periods)
 
     return list(islice(chain.from_iterable(map(read, chain(minutes, hours))), MAX_ROWS + 1))
 
 
-async def _load_rows(list_rows: ListRows, ctx: SessionContext, services: InstanceServices) -> list[Row]:
+async def _load_rows(list_rows: _ListPeriod, ctx: SessionContext, services: InstanceServices) -> list[Row]:
     check_can_see_sessions(services.engine.catalog, ctx)
     if services.load_histories is None:
         return []
@@ -107,29 +115,18 @@ async def _load_rows(list_rows: ListRows, ctx: SessionContext, services: Instanc
 
 
 _CLIENT = (("USER", text(256)), ("HOST", text(256)))
-RELATIONS = {
-    "aurora_load": SystemTable(
-        columns_of(
-            ("PERIOD_START", datetime_type()), ("PERIOD_SECONDS", bigint()), ("SERVER_ID", text(100)), "WAIT",
-            ("SESSION_SECONDS", double()), *_CLIENT, ("DB", text(256)), "DIGEST", ("DIGEST_TEXT", longtext()),
-            "PYTHON_REASON", "DUCKDB_REASON", ("BLOCKING_ID", bigint()),
-        ),
-        no_rows, load=partial(_load_rows, _list_load),
-    ),
-    "aurora_load_blockers": SystemTable(
-        columns_of(
-            ("FIRST_SEEN", datetime_type()), ("LAST_SEEN", datetime_type()), ("SERVER_ID", text(100)),
-            ("CONNECTION_ID", bigint()), *_CLIENT, ("DB", text(256)), ("LOCKED", text(256)),
-            ("BLOCKED_SECONDS", double()), "STATE", ("STATE_SECONDS", double()), ("TRANSACTION_SECONDS", double()),
-            ("STATEMENT", longtext()), ("BLOCKING_ID", bigint()),
-        ),
-        no_rows, load=partial(_load_rows, _list_blockers),
-    ),
-    "aurora_load_deadlocks": SystemTable(
-        columns_of(
-            ("DETECTED", datetime_type(6)), ("SERVER_ID", text(100)), ("CONNECTION_ID", bigint()), *_CLIENT,
-            ("WANTED", text(256)), ("STATEMENT", longtext()), ("IS_VICTIM", bigint()),
-        ),
-        no_rows, load=partial(_load_rows, _list_deadlocks),
-    ),
-}  # fmt: skip
+INFORMATION_SCHEMA.add("aurora_load", [
+    ("PERIOD_START", DATETIME), ("PERIOD_SECONDS", UBIGINT), ("SERVER_ID", text(100)), "WAIT",
+    ("SESSION_SECONDS", DOUBLE), *_CLIENT, ("DB", text(256)), "DIGEST", ("DIGEST_TEXT", LONGTEXT),
+    "PYTHON_REASON", "DUCKDB_REASON", ("BLOCKING_ID", UBIGINT),
+], load=partial(_load_rows, _list_load))  # fmt: skip
+INFORMATION_SCHEMA.add("aurora_load_blockers", [
+    ("FIRST_SEEN", DATETIME), ("LAST_SEEN", DATETIME), ("SERVER_ID", text(100)),
+    ("CONNECTION_ID", UBIGINT), *_CLIENT, ("DB", text(256)), ("LOCKED", text(256)),
+    ("BLOCKED_SECONDS", DOUBLE), "STATE", ("STATE_SECONDS", DOUBLE), ("TRANSACTION_SECONDS", DOUBLE),
+    ("STATEMENT", LONGTEXT), ("BLOCKING_ID", UBIGINT),
+], load=partial(_load_rows, _list_blockers))  # fmt: skip
+INFORMATION_SCHEMA.add("aurora_load_deadlocks", [
+    ("DETECTED", DATETIME_US), ("SERVER_ID", text(100)), ("CONNECTION_ID", UBIGINT), *_CLIENT,
+    ("WANTED", text(256)), ("STATEMENT", LONGTEXT), ("IS_VICTIM", UBIGINT),
+], load=partial(_load_rows, _list_deadlocks))  # fmt: skip

@@ -14,16 +14,18 @@ from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.report import count_held, list_locks, list_waits
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.services import InstanceServices, SystemTable
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.access.visibility import check_can_see_sessions
+from aurora_mysql.sql.statements.show.scan import Scan
 from aurora_mysql.sql.statements.show.system_table_builders import (
-    bigint,
-    columns_of,
-    datetime_type,
-    integer,
-    longtext,
-    require_process_privilege,
+    DATETIME,
+    INFORMATION_SCHEMA,
+    INT,
+    LONGTEXT,
+    PERFORMANCE_SCHEMA,
+    SYS,
+    UBIGINT,
     text,
+    to_datetime,
 )
 
 _GAP_MODES = {"G": "X,GAP", "I": "X,INSERT_INTENTION"}
@@ -43,17 +45,24 @@ def list_waiting_states(engine: Engine) -> dict[int, str]:
     return {one.session_id: state for one in requests if (state := _WAITING_STATES.get(one.resource[0]))}
 
 
-def _to_datetime(seconds: float) -> dt.datetime:
-    return dt.datetime.fromtimestamp(int(seconds), dt.UTC).replace(tzinfo=None)
-
-
 def find_session(engine: Engine, session_id: int) -> Any:
     """Return the session that holds a lock, or a stand-in if it has ended."""
     return engine.locks.sessions.get(session_id) or NoSession()
 
 
-def _transactions(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    engine, rows, now_s = services.engine, list[Row](), time.time()
+@INFORMATION_SCHEMA.table("innodb_trx", [
+    ("trx_id", UBIGINT), "trx_state", ("trx_started", DATETIME), ("trx_requested_lock_id", text(126)),
+    ("trx_wait_started", DATETIME), ("trx_weight", UBIGINT), ("trx_mysql_thread_id", UBIGINT),
+    ("trx_query", text(1024)), "trx_operation_state", ("trx_tables_in_use", UBIGINT),
+    ("trx_tables_locked", UBIGINT), ("trx_lock_structs", UBIGINT), ("trx_lock_memory_bytes", UBIGINT),
+    ("trx_rows_locked", UBIGINT), ("trx_rows_modified", UBIGINT), ("trx_concurrency_tickets", UBIGINT),
+    "trx_isolation_level", ("trx_unique_checks", INT), ("trx_foreign_key_checks", INT),
+    ("trx_last_foreign_key_error", text(256)), ("trx_adaptive_hash_latched", INT),
+    ("trx_adaptive_hash_timeout", UBIGINT), ("trx_is_read_only", INT),
+    ("trx_autocommit_non_locking", INT), ("trx_schedule_weight", UBIGINT),
+])  # fmt: skip
+def _transactions(scan: Scan) -> list[Row]:
+    engine, rows, now_s = scan.services.engine, list[Row](), time.time()
     engine.native.refresh_activity()
     requests = {wait.request.owner_id: wait.request for wait in list_waits(engine.locks)}
     for transaction in engine.transactions:
@@ -62,8 +71,8 @@ def _transactions(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         counts, written = count_held(engine.locks, transaction.id), transaction.rows_written
         rows.append(
             (
-                transaction.id, "RUNNING" if request is None else "LOCK WAIT", _to_datetime(now_s - age_s),
-                request and _lock_id(request), request and _to_datetime(now_s - (request.waited_s or 0)),
+                transaction.id, "RUNNING" if request is None else "LOCK WAIT", to_datetime(int(now_s - age_s)),
+                request and _lock_id(request), request and to_datetime(int(now_s - (request.waited_s or 0))),
                 written + counts.all, session.connection_id, session.shown_info, None, 0,
                 counts.tables, counts.all, 0, counts.rows, written, 0,
                 isolation.replace("-", " "), 1, 1, None, 0, 0, int(is_read_only), 0, None,
@@ -110,8 +119,13 @@ def name_mode(entry: LockEntry) -> str:
     return "X" if entry.mode in WRITE_MODES else "S"
 
 
-def _data_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    engine, rows = services.engine, list[Row]()
+@PERFORMANCE_SCHEMA.table("data_locks", [
+    "ENGINE", ("ENGINE_LOCK_ID", text(128)), ("ENGINE_TRANSACTION_ID", UBIGINT), ("THREAD_ID", UBIGINT),
+    ("EVENT_ID", UBIGINT), "OBJECT_SCHEMA", "OBJECT_NAME", "PARTITION_NAME", "SUBPARTITION_NAME", "INDEX_NAME",
+    ("OBJECT_INSTANCE_BEGIN", UBIGINT), "LOCK_TYPE", "LOCK_MODE", "LOCK_STATUS", ("LOCK_DATA", text(8192)),
+])  # fmt: skip
+def _data_locks(scan: Scan) -> list[Row]:
+    engine, rows = scan.services.engine, list[Row]()
     for entry in list_locks(engine.locks):
         table, kind, index, data = describe_resource(entry.resource, engine.catalog)
         if table is None or not _is_data_lock(entry, engine.catalog):
@@ -128,21 +142,31 @@ def _data_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return rows
 
 
-def _lock_waits(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+@PERFORMANCE_SCHEMA.table("data_lock_waits", [
+    "ENGINE", ("REQUESTING_ENGINE_LOCK_ID", text(128)), ("REQUESTING_ENGINE_TRANSACTION_ID", UBIGINT),
+    ("REQUESTING_THREAD_ID", UBIGINT), ("REQUESTING_EVENT_ID", UBIGINT), ("REQUESTING_OBJECT_INSTANCE_BEGIN", UBIGINT),
+    ("BLOCKING_ENGINE_LOCK_ID", text(128)), ("BLOCKING_ENGINE_TRANSACTION_ID", UBIGINT),
+    ("BLOCKING_THREAD_ID", UBIGINT), ("BLOCKING_EVENT_ID", UBIGINT), ("BLOCKING_OBJECT_INSTANCE_BEGIN", UBIGINT),
+])  # fmt: skip
+def _lock_waits(scan: Scan) -> list[Row]:
     def describe(entry: LockEntry) -> Row:
-        connection_id = find_session(services.engine, entry.session_id).connection_id
+        connection_id = find_session(scan.services.engine, entry.session_id).connection_id
         return _lock_id(entry), entry.owner_id, connection_id, 0, entry.owner_id
 
     return [
         ("INNODB", *describe(request), *describe(blocker))
-        for request, blockers in list_waits(services.engine.locks)
+        for request, blockers in list_waits(scan.services.engine.locks)
         for blocker in blockers
-        if _is_data_lock(request, services.engine.catalog)
+        if _is_data_lock(request, scan.catalog)
     ]
 
 
-def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    engine, tables, rows = services.engine, services.engine.catalog.tables_by_id, list[Row]()
+@PERFORMANCE_SCHEMA.table("metadata_locks", [
+    "OBJECT_TYPE", "OBJECT_SCHEMA", "OBJECT_NAME", "COLUMN_NAME", ("OBJECT_INSTANCE_BEGIN", UBIGINT), "LOCK_TYPE",
+    "LOCK_DURATION", "LOCK_STATUS", "SOURCE", ("OWNER_THREAD_ID", UBIGINT), ("OWNER_EVENT_ID", UBIGINT),
+])  # fmt: skip
+def _metadata_locks(scan: Scan) -> list[Row]:
+    engine, tables, rows = scan.services.engine, scan.catalog.tables_by_id, list[Row]()
     for entry in list_locks(engine.locks):
         if entry.resource[0] == LockKind.NAMED:
             kind, database, name, duration = "USER LEVEL LOCK", None, entry.resource[1], "EXPLICIT"
@@ -162,8 +186,16 @@ def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row
     return rows
 
 
-def _waiting_sessions(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    engine, rows = services.engine, list[Row]()
+@SYS.table("innodb_lock_waits", [
+    ("wait_started", DATETIME), ("wait_age", ColumnType("time")), ("wait_age_secs", UBIGINT),
+    ("locked_table", LONGTEXT), "locked_table_schema", "locked_table_name", "locked_index", "locked_type",
+    ("waiting_trx_id", UBIGINT), ("waiting_pid", UBIGINT), ("waiting_query", LONGTEXT), ("waiting_lock_id", text(128)),
+    "waiting_lock_mode", ("blocking_trx_id", UBIGINT), ("blocking_pid", UBIGINT), ("blocking_query", LONGTEXT),
+    ("blocking_lock_id", text(128)), "blocking_lock_mode", "sql_kill_blocking_query", "sql_kill_blocking_connection",
+])  # fmt: skip
+def _waiting_sessions(scan: Scan) -> list[Row]:
+    check_can_see_sessions(scan.catalog, scan.ctx)
+    engine, rows = scan.services.engine, list[Row]()
     engine.native.refresh_activity()
     for request, blockers in list_waits(engine.locks):
         table, kind, index, _ = describe_resource(request.resource, engine.catalog)
@@ -172,7 +204,7 @@ def _waiting_sessions(ctx: SessionContext, services: InstanceServices) -> list[R
             blocking = find_session(engine, blocker.session_id)
             rows.append(
                 (
-                    _to_datetime(time.time() - age_s), dt.timedelta(seconds=int(age_s)), int(age_s),
+                    to_datetime(int(time.time() - age_s)), dt.timedelta(seconds=int(age_s)), int(age_s),
                     None if table is None else f"`{table.database}`.`{table.name}`",
                     None if table is None else table.database, None if table is None else table.name, index, kind,
                     request.owner_id, blocked.connection_id, blocked.shown_info, _lock_id(request), name_mode(request),
@@ -181,62 +213,3 @@ def _waiting_sessions(ctx: SessionContext, services: InstanceServices) -> list[R
                 )
             )  # fmt: skip
     return rows
-
-
-INNODB_TRX = SystemTable(
-    columns_of(
-        ("trx_id", bigint()), "trx_state", ("trx_started", datetime_type()), ("trx_requested_lock_id", text(126)),
-        ("trx_wait_started", datetime_type()), ("trx_weight", bigint()), ("trx_mysql_thread_id", bigint()),
-        ("trx_query", text(1024)), "trx_operation_state", ("trx_tables_in_use", bigint()),
-        ("trx_tables_locked", bigint()), ("trx_lock_structs", bigint()), ("trx_lock_memory_bytes", bigint()),
-        ("trx_rows_locked", bigint()), ("trx_rows_modified", bigint()), ("trx_concurrency_tickets", bigint()),
-        "trx_isolation_level", ("trx_unique_checks", integer()), ("trx_foreign_key_checks", integer()),
-        ("trx_last_foreign_key_error", text(256)), ("trx_adaptive_hash_latched", integer()),
-        ("trx_adaptive_hash_timeout", bigint()), ("trx_is_read_only", integer()),
-        ("trx_autocommit_non_locking", integer()), ("trx_schedule_weight", bigint()),
-    ),
-    _transactions,
-)  # fmt: skip
-
-PERFORMANCE_SCHEMA: dict[str, SystemTable] = {
-    "data_locks": SystemTable(
-        columns_of(
-            "ENGINE", ("ENGINE_LOCK_ID", text(128)), ("ENGINE_TRANSACTION_ID", bigint()), ("THREAD_ID", bigint()),
-            ("EVENT_ID", bigint()), "OBJECT_SCHEMA", "OBJECT_NAME", "PARTITION_NAME", "SUBPARTITION_NAME", "INDEX_NAME",
-            ("OBJECT_INSTANCE_BEGIN", bigint()), "LOCK_TYPE", "LOCK_MODE", "LOCK_STATUS", ("LOCK_DATA", text(8192)),
-        ),
-        _data_locks,
-    ),
-    "data_lock_waits": SystemTable(
-        columns_of(
-            "ENGINE", ("REQUESTING_ENGINE_LOCK_ID", text(128)), ("REQUESTING_ENGINE_TRANSACTION_ID", bigint()),
-            ("REQUESTING_THREAD_ID", bigint()), ("REQUESTING_EVENT_ID", bigint()),
-            ("REQUESTING_OBJECT_INSTANCE_BEGIN", bigint()), ("BLOCKING_ENGINE_LOCK_ID", text(128)),
-            ("BLOCKING_ENGINE_TRANSACTION_ID", bigint()), ("BLOCKING_THREAD_ID", bigint()),
-            ("BLOCKING_EVENT_ID", bigint()), ("BLOCKING_OBJECT_INSTANCE_BEGIN", bigint()),
-        ),
-        _lock_waits,
-    ),
-    "metadata_locks": SystemTable(
-        columns_of(
-            "OBJECT_TYPE", "OBJECT_SCHEMA", "OBJECT_NAME", "COLUMN_NAME", ("OBJECT_INSTANCE_BEGIN", bigint()),
-            "LOCK_TYPE", "LOCK_DURATION", "LOCK_STATUS", "SOURCE", ("OWNER_THREAD_ID", bigint()),
-            ("OWNER_EVENT_ID", bigint()),
-        ),
-        _metadata_locks,
-    ),
-}  # fmt: skip
-
-SYS: dict[str, SystemTable] = {
-    "innodb_lock_waits": require_process_privilege(SystemTable(
-        columns_of(
-            ("wait_started", datetime_type()), ("wait_age", ColumnType("time")), ("wait_age_secs", bigint()),
-            ("locked_table", longtext()), "locked_table_schema", "locked_table_name", "locked_index", "locked_type",
-            ("waiting_trx_id", bigint()), ("waiting_pid", bigint()), ("waiting_query", longtext()),
-            ("waiting_lock_id", text(128)), "waiting_lock_mode", ("blocking_trx_id", bigint()),
-            ("blocking_pid", bigint()), ("blocking_query", longtext()), ("blocking_lock_id", text(128)),
-            "blocking_lock_mode", "sql_kill_blocking_query", "sql_kill_blocking_connection",
-        ),
-        _waiting_sessions,
-    )),
-}  # fmt: skip

@@ -5,37 +5,46 @@ from __future__ import annotations
 from dataclasses import replace
 
 from aurora_mysql.catalog.engine_versions import MYSQL_80, MYSQL_84
-from aurora_mysql.sql.context.services import SystemTable, SystemTables
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.access.visibility import check_can_see_sessions
+from aurora_mysql.sql.context.services import InstanceServices, SystemTable, SystemTables
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.keywords import word_set
-from aurora_mysql.sql.statements.show.information_schema import (
+
+# Importing these modules adds their tables to the system databases.
+from aurora_mysql.sql.statements.show import programs  # noqa: F401
+from aurora_mysql.sql.statements.show.information_schema import (  # noqa: F401
     aurora,
     constraints,
-    empty,
+    digests,
     grants,
-    gtids,
     innodb,
-    innodb_metrics,
     instance,
     language,
     load,
+    locks,
     objects,
     spatial,
-    stages,
+    status,
+    sys_views,
     system,
+    time_zones,
     usage,
 )
-from aurora_mysql.sql.statements.show.system_table_builders import require_process_privilege
+from aurora_mysql.sql.statements.show.system_table_builders import (
+    INFORMATION_SCHEMA,
+    MYSQL,
+    MYSQL_OF_84,
+    PERFORMANCE_SCHEMA,
+    PERFORMANCE_SCHEMA_OF_84,
+    SYS,
+)
 
-_INFORMATION_SCHEMA = {
-    **objects.RELATIONS,
-    **constraints.RELATIONS,
-    **instance.RELATIONS,
-    **grants.RELATIONS,
-    **aurora.RELATIONS,
-    **language.RELATIONS,
-    **load.RELATIONS,
-    **spatial.RELATIONS,
-}
+#: See `SystemTables.catalog_tables`.
+_CATALOG_NAMES = word_set("""
+    check_constraints column_statistics columns events files key_column_usage parameters partitions
+    referential_constraints routines schemata statistics table_constraints tables triggers views
+""")
 #: These columns of information_schema are case-sensitive in MySQL, except in the tables of privileges.
 _BINARY_COLUMNS = word_set("""
     CATALOG_NAME SCHEMA_NAME TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ROW_FORMAT CONSTRAINT_CATALOG
@@ -59,8 +68,13 @@ _NAME_COLUMNS = word_set("""
 
 def _finish(name: str, relation: SystemTable) -> SystemTable:
     """Give a table of information_schema its collations, or the privilege check of InnoDB's tables."""
+
+    def read_checked(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        check_can_see_sessions(services.engine.catalog, ctx)
+        return relation.rows(ctx, services)
+
     if name.startswith("innodb_"):
-        return require_process_privilege(relation)
+        return SystemTable(relation.columns, read_checked)
     if name.endswith("_privileges"):
         return relation
     columns = [
@@ -70,24 +84,17 @@ def _finish(name: str, relation: SystemTable) -> SystemTable:
     return replace(relation, columns=columns, name_columns=_NAME_COLUMNS)
 
 
-_BY_DATABASE: dict[str, dict[str, SystemTable]] = {
-    "information_schema": {
-        name: _finish(name, relation)
-        for name, relation in empty.add_missing_tables(
-            "information_schema",
-            _INFORMATION_SCHEMA,
-            innodb.ROW_SOURCES | innodb_metrics.ROW_SOURCES | usage.ROW_SOURCES,
-        ).items()
-    },
-    "performance_schema": empty.add_missing_tables("performance_schema", system.PERFORMANCE_SCHEMA, stages.ROW_SOURCES),
-    "mysql": system.MYSQL | aurora.MYSQL,
-    "sys": system.SYS,
+_BY_DATABASE = {
+    "information_schema": {name: _finish(name, relation) for name, relation in INFORMATION_SCHEMA.tables.items()},
+    "performance_schema": PERFORMANCE_SCHEMA.tables,
+    "mysql": MYSQL.tables,
+    "sys": SYS.tables,
 }
 _CHANGED_IN_84 = {
-    "performance_schema": _BY_DATABASE["performance_schema"] | empty.PERFORMANCE_SCHEMA_OF_84,
-    "mysql": _BY_DATABASE["mysql"] | gtids.MYSQL,
+    "performance_schema": PERFORMANCE_SCHEMA.tables | PERFORMANCE_SCHEMA_OF_84.tables,
+    "mysql": MYSQL.tables | MYSQL_OF_84.tables,
 }
-_CATALOG_TABLES = {name: _BY_DATABASE["information_schema"][name] for name in objects.RELATIONS | constraints.RELATIONS}
+_CATALOG_TABLES = {name: _BY_DATABASE["information_schema"][name] for name in _CATALOG_NAMES}
 SYSTEM_TABLES = {
     MYSQL_80: SystemTables(_BY_DATABASE, _CATALOG_TABLES),
     MYSQL_84: SystemTables(_BY_DATABASE | _CHANGED_IN_84, _CATALOG_TABLES),

@@ -1,4 +1,4 @@
-"""The status variables of SHOW STATUS. A MySQL counter that this server doesn't measure is left out."""
+"""The counters of SHOW STATUS and INNODB_METRICS. A MySQL counter that this server doesn't measure is left out."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ import time
 from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.services import InstanceServices, Rows
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.statistics.statement_stats import COUNTER_NAMES
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
+from aurora_mysql.sql.statements.show.scan import Scan
+from aurora_mysql.sql.statements.show.system_table_builders import INFORMATION_SCHEMA, to_datetime
 
 #: These counters are shown from the start, so that monitoring sees their first increase.
 _INITIAL = dict.fromkeys(
@@ -95,31 +96,79 @@ def _session_status(services: InstanceServices) -> dict[str, int]:
     }
 
 
-def status_rows(scope: str) -> Rows:
-    """Return a row source for the (name, value) of the status counters, sorted by name."""
+def status_rows(scope: str, scan: Scan) -> list[Row]:
+    """Return the (name, value) of the status counters in `scope` ('GLOBAL' or 'SESSION'), sorted by name."""
+    services = scan.services
+    services.statements.flush()
+    values: dict[str, object] = {
+        **_INITIAL,
+        **(_INITIAL_OF_84 if scan.catalog.engine_version >= MYSQL_84 else {}),
+        **_UNUSED,
+        **_work_status(services),
+        **_engine_status(services.engine),
+        **_session_status(services),
+        **services.planning_counters.list_status(),
+        "Aurora_plans_listed": len(services.shapes),
+        **services.status,
+        **services.cluster.status_counters(),
+    }
+    for name in ("Ssl_cipher", "Ssl_version"):  # these describe the session in the global scope too
+        values[name] = scan.ctx.status.get(name, "")
+    validity = None if services.certificate is None else services.certificate.validity
+    dates = ("", "") if validity is None else [f"{day:%b} {day.day:2} {day:%H:%M:%S %Y} GMT" for day in validity]
+    values["Ssl_server_not_before"], values["Ssl_server_not_after"] = dates
+    if scope == "SESSION":
+        values.update(Compression="OFF", Compression_algorithm="", Compression_level=0)
+        values.update(scan.ctx.status)
+    return sorted((name, str(value)) for name, value in values.items())
 
-    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-        services.statements.flush()
-        values: dict[str, object] = {
-            **_INITIAL,
-            **(_INITIAL_OF_84 if services.engine_version >= MYSQL_84 else {}),
-            **_UNUSED,
-            **_work_status(services),
-            **_engine_status(services.engine),
-            **_session_status(services),
-            **services.planning_counters.list_status(),
-            "Aurora_plans_listed": len(services.shapes),
-            **services.status,
-            **services.cluster.status_counters(),
-        }
-        for name in ("Ssl_cipher", "Ssl_version"):  # these describe the session in the global scope too
-            values[name] = ctx.status.get(name, "")
-        validity = None if services.certificate is None else services.certificate.validity
-        dates = ("", "") if validity is None else [f"{day:%b} {day.day:2} {day:%H:%M:%S %Y} GMT" for day in validity]
-        values["Ssl_server_not_before"], values["Ssl_server_not_after"] = dates
-        if scope == "SESSION":
-            values.update(Compression="OFF", Compression_algorithm="", Compression_level=0)
-            values.update(ctx.status)
-        return sorted((name, str(value)) for name, value in values.items())
 
-    return rows
+#: The name, subsystem and type of each metric that repeats a status variable, and the variable.
+_FROM_STATUS = (
+    ("lock_deadlocks", "lock", "counter", "Innodb_deadlocks"),
+    ("lock_threads_waiting", "lock", "value", "Innodb_row_lock_current_waits"),
+    ("lock_row_lock_current_waits", "lock", "status_counter", "Innodb_row_lock_current_waits"),
+    ("lock_row_lock_time", "lock", "status_counter", "Innodb_row_lock_time"),
+    ("lock_row_lock_time_max", "lock", "value", "Innodb_row_lock_time_max"),
+    ("lock_row_lock_waits", "lock", "status_counter", "Innodb_row_lock_waits"),
+    ("lock_row_lock_time_avg", "lock", "value", "Innodb_row_lock_time_avg"),
+    ("buffer_pool_reads", "buffer", "status_counter", "Innodb_buffer_pool_reads"),
+    ("buffer_pool_read_requests", "buffer", "status_counter", "Innodb_buffer_pool_read_requests"),
+    ("buffer_pool_pages_total", "buffer", "value", "Innodb_buffer_pool_pages_total"),
+    ("buffer_pool_pages_data", "buffer", "value", "Innodb_buffer_pool_pages_data"),
+    ("buffer_pool_bytes_data", "buffer", "value", "Innodb_buffer_pool_bytes_data"),
+    ("buffer_pool_pages_free", "buffer", "value", "Innodb_buffer_pool_pages_free"),
+    ("innodb_page_size", "server", "value", "Innodb_page_size"),
+    ("dml_inserts", "dml", "status_counter", "Innodb_rows_inserted"),
+    ("dml_deletes", "dml", "status_counter", "Innodb_rows_deleted"),
+    ("dml_updates", "dml", "status_counter", "Innodb_rows_updated"),
+)
+
+
+def measure_history_length(services: InstanceServices) -> int:
+    """Return the number of redo records since the oldest snapshot that is open on any instance."""
+    engine = services.engine
+    views = [status.oldest_view_lsn for status in services.cluster.replica_host_status()]
+    return engine.visible_lsn - min(lsn for lsn in (engine.visible_lsn, engine.oldest_view_lsn, *views) if lsn)
+
+
+@INFORMATION_SCHEMA.table("innodb_metrics")
+def _list_metrics(scan: Scan) -> list[Row]:
+    engine = scan.services.engine
+    status: dict[str, str] = dict(status_rows("GLOBAL", scan))
+    commits = 0 if engine.log is None else engine.log.pipeline.appended_count
+    metrics: list[Row] = [
+        *[(*metric, int(status[source]), f"The status variable {source}") for *metric, source in _FROM_STATUS],
+        ("lock_timeouts", "lock", "counter", engine.locks.statistics.timeouts, "Lock waits that timed out"),
+        ("buffer_pool_size", "server", "value", engine.options.row_store_bytes, "The row store's memory in bytes"),
+        ("log_write_requests", "log", "status_counter", commits, "Commits that were written to the redo log"),
+        ("trx_rseg_history_len", "transaction", "value", measure_history_length(scan.services),
+         "Redo records since the oldest open snapshot in the cluster"),
+    ]  # fmt: skip
+    started_s = scan.services.cluster.started_s
+    enabled_at, elapsed_s = to_datetime(int(started_s)), max(int(time.time() - started_s), 1)
+    return [
+        (name, subsystem, count, None, None, None if kind == "value" else count // elapsed_s, count, None, None, None,
+         enabled_at, None, elapsed_s, None, "enabled", kind, comment)
+        for name, subsystem, kind, count, comment in metrics
+    ]  # fmt: skip

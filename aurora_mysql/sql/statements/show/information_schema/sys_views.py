@@ -8,49 +8,45 @@ from itertools import permutations
 
 from aurora_mysql.catalog.model import ColumnType, Index
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
-from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.context.services import InstanceServices, SystemTable
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
-from aurora_mysql.sql.statements.show.information_schema.empty import parse_empty_tables
-from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
-from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, text
-
-Rows = list[tuple[str | int | Decimal | None, ...]]
+from aurora_mysql.sql.statements.show.scan import Scan
+from aurora_mysql.sql.statements.show.system_table_builders import BIGINT, SYS, UBIGINT, text
 
 
-def _object_overview(ctx: SessionContext, services: InstanceServices) -> Rows:
+@SYS.table("schema_object_overview", ["db", "object_type", ("count", BIGINT)])
+def _object_overview(scan: Scan) -> list[Row]:
     """Count each database's objects by type. An index counts once per column, as in MySQL."""
-    catalog = services.engine.catalog
-    visibility = Visibility(catalog, ctx)
     counts: Counter[tuple[str, str]] = Counter()
-    for table in visible_tables(ctx, services):
+    for table in scan.list_tables():
         counts[table.database, "BASE TABLE"] += 1
         for index in table.indexes:
             counts[table.database, f"INDEX ({index.kind})"] += len(index.parts)
-    for database, name in catalog.views:
-        if visibility.can_see_table(database, name):
-            counts[database, "VIEW"] += 1
-    for trigger in catalog.triggers.values():
-        counts[trigger.database, "TRIGGER"] += visibility.can_see_triggers(trigger.database, trigger.table)
-    for database, _ in catalog.events:
-        counts[database, "EVENT"] += visibility.can_see_events(database)
-    for routine in catalog.routines.values():
-        counts[routine.database, routine.kind] += visibility.can_see_routine(routine)
+    for view in scan.list_views():
+        counts[view.database, "VIEW"] += 1
+    for trigger in scan.catalog.triggers.values():
+        counts[trigger.database, "TRIGGER"] += scan.visibility.can_see_triggers(trigger.database, trigger.table)
+    for database, _ in scan.catalog.events:
+        counts[database, "EVENT"] += scan.visibility.can_see_events(database)
+    for routine in scan.catalog.routines.values():
+        counts[routine.database, routine.kind] += scan.visibility.can_see_routine(routine)
     return [(database, kind, count) for (database, kind), count in sorted(counts.items()) if count]
 
 
-def _auto_increment_columns(ctx: SessionContext, services: InstanceServices) -> Rows:
-    engine = services.engine
-    visibility = Visibility(engine.catalog, ctx)
-    rows: Rows = []
-    for (database, name), table in sorted(engine.catalog.tables.items()):
+@SYS.table("schema_auto_increment_columns", [
+    "table_schema", "table_name", "column_name", "data_type", "column_type", ("is_signed", BIGINT),
+    ("is_unsigned", BIGINT), ("max_value", UBIGINT), ("auto_increment", UBIGINT),
+    ("auto_increment_ratio", ColumnType("decimal", 25, 4)),
+])  # fmt: skip
+def _auto_increment_columns(scan: Scan) -> list[Row]:
+    rows: list[Row] = []
+    for (database, name), table in sorted(scan.catalog.tables.items()):
         column = table.auto_increment_column
-        if column is None or not visibility.column_privileges(database, name)(column.name):
+        if column is None or not scan.visibility.column_privileges(database, name)(column.name):
             continue
         kind, unsigned = column.type.name, column.type.unsigned
         max_value = INTEGER_RANGES[kind, unsigned][1] if (kind, unsigned) in INTEGER_RANGES else 0
-        value = engine.auto_increment.peek(table)
+        value = scan.services.engine.auto_increment.peek(table)
         ratio = Decimal(f"{value / max_value:.4f}") if max_value and value is not None else None
         rows.append(
             (database, name, column.name, kind, type_text(column.type), int(not unsigned), int(unsigned), max_value,
@@ -70,12 +66,16 @@ def _is_redundant(first: Index, second: Index) -> bool:
     )
 
 
-def _redundant_indexes(ctx: SessionContext, services: InstanceServices) -> Rows:
-    visibility = Visibility(services.engine.catalog, ctx)
-    rows: Rows = []
-    for table in visible_tables(ctx, services):
+@SYS.table("schema_redundant_indexes", [
+    "table_schema", "table_name", "redundant_index_name", ("redundant_index_columns", text(1024)),
+    ("redundant_index_non_unique", BIGINT), "dominant_index_name", ("dominant_index_columns", text(1024)),
+    ("dominant_index_non_unique", BIGINT), ("subpart_exists", BIGINT), ("sql_drop_index", text(256)),
+])  # fmt: skip
+def _redundant_indexes(scan: Scan) -> list[Row]:
+    rows: list[Row] = []
+    for table in scan.list_tables():
         database, name = table.database, table.name
-        may_see_column = visibility.index_column_filter(database, name)
+        may_see_column = scan.visibility.index_column_filter(database, name)
         keys = [index for index in table.indexes if index.kind == "BTREE" and all(map(may_see_column, index.columns))]
         for candidate, other in permutations(keys, 2):
             if _is_redundant(candidate, other):
@@ -138,26 +138,7 @@ _UNPAIRED = """
     x$ps_schema_table_statistics_io table_schema table_name count_read# sum_number_of_bytes_read# sum_timer_read# count_write# sum_number_of_bytes_write# sum_timer_write# count_misc# sum_timer_misc#
 """  # noqa: E501
 
-SYS: dict[str, SystemTable] = {
-    **parse_empty_tables(_UNPAIRED),
-    **parse_empty_tables(_FORMATTED.replace("~", "")),
-    **{f"x${name}": view for name, view in parse_empty_tables(_FORMATTED.replace("~", "#")).items()},
-    "schema_object_overview": SystemTable(columns_of("db", "object_type", ("count", bigint(False))), _object_overview),
-    "schema_auto_increment_columns": SystemTable(
-        columns_of(
-            "table_schema", "table_name", "column_name", "data_type", "column_type", ("is_signed", bigint(False)),
-            ("is_unsigned", bigint(False)), ("max_value", bigint()), ("auto_increment", bigint()),
-            ("auto_increment_ratio", ColumnType("decimal", 25, 4)),
-        ),
-        _auto_increment_columns,
-    ),
-    "schema_redundant_indexes": SystemTable(
-        columns_of(
-            "table_schema", "table_name", "redundant_index_name", ("redundant_index_columns", text(1024)),
-            ("redundant_index_non_unique", bigint(False)), "dominant_index_name",
-            ("dominant_index_columns", text(1024)), ("dominant_index_non_unique", bigint(False)),
-            ("subpart_exists", bigint(False)), ("sql_drop_index", text(256)),
-        ),
-        _redundant_indexes,
-    ),
-}  # fmt: skip
+
+SYS.add_empty(_UNPAIRED)
+SYS.add_empty(_FORMATTED.replace("~", ""))
+SYS.add_empty(_FORMATTED.replace("~", "#"), prefix="x$")

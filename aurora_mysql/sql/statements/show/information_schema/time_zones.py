@@ -13,8 +13,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.services import SystemTable
-from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, empty, integer
+from aurora_mysql.sql.statements.show.system_table_builders import BIGINT, INT, MYSQL, UBIGINT
 
 #: The header and a local time type of a zone file (RFC 8536).
 _HEADER, _TYPE = struct.Struct(">4xc15x6L"), struct.Struct(">lBB")
@@ -84,23 +83,17 @@ def _parse_zone(data: bytes, zone_id: int) -> tuple[list[Row], list[Row]]:
 
 
 @cache
-def _parse_zones() -> list[tuple[list[Row], list[Row]]]:
-    return [_parse_zone(_read_zone_file(name), number) for name, number in _list_zones()]
+def _parse_zones() -> tuple[list[Row], list[Row]]:
+    """Return all rows of time_zone_transition and time_zone_transition_type."""
+    zones = [_parse_zone(_read_zone_file(name), number) for name, number in _list_zones()]
+    return [row for rows, _ in zones for row in rows], [row for _, rows in zones for row in rows]
 
 
-_ID, _TIME, _TYPE_ID = ("Time_zone_id", bigint()), ("Transition_time", bigint(False)), ("Transition_type_id", bigint())
+_ID, _TIME, _TYPE_ID = ("Time_zone_id", UBIGINT), ("Transition_time", BIGINT), ("Transition_type_id", UBIGINT)
+_LOCAL_TYPE = (("Offset", BIGINT), ("Is_DST", INT), "Abbreviation")
 
-MYSQL: dict[str, SystemTable] = {
-    "time_zone": SystemTable(
-        columns_of(_ID, "Use_leap_seconds"), lambda ctx, services: [(number, "N") for _, number in _list_zones()]
-    ),
-    "time_zone_leap_second": empty(_TIME, ("Correction", integer())),
-    "time_zone_name": SystemTable(columns_of("Name", _ID), lambda ctx, services: list(_list_zones())),
-    "time_zone_transition": SystemTable(
-        columns_of(_ID, _TIME, _TYPE_ID), lambda ctx, services: [row for rows, _ in _parse_zones() for row in rows]
-    ),
-    "time_zone_transition_type": SystemTable(
-        columns_of(_ID, _TYPE_ID, ("Offset", bigint(False)), ("Is_DST", integer()), "Abbreviation"),
-        lambda ctx, services: [row for _, rows in _parse_zones() for row in rows],
-    ),
-}
+MYSQL.add("time_zone", [_ID, "Use_leap_seconds"], lambda scan: [(number, "N") for _, number in _list_zones()])
+MYSQL.add("time_zone_leap_second", [_TIME, ("Correction", INT)])
+MYSQL.add("time_zone_name", ["Name", _ID], lambda scan: list(_list_zones()))
+MYSQL.add("time_zone_transition", [_ID, _TIME, _TYPE_ID], lambda scan: list(_parse_zones()[0]))
+MYSQL.add("time_zone_transition_type", [_ID, _TYPE_ID, *_LOCAL_TYPE], lambda scan: list(_parse_zones()[1]))
