@@ -9,7 +9,6 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from time import perf_counter
-from typing import TYPE_CHECKING
 
 import duckdb
 from sqlglot import exp
@@ -25,6 +24,7 @@ from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
@@ -35,13 +35,10 @@ from aurora_mysql.sql.run.row_runner import predict_duckdb_reason, try_run
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 from aurora_mysql.sql.run.trace import Trace
 from aurora_mysql.sql.statements.select.explain.json_tree import format_json_tree
-from aurora_mysql.sql.statements.select.explain.row_tree import describe_tree
+from aurora_mysql.sql.statements.select.explain.row_tree import TreeWriter
 from aurora_mysql.sql.statements.select.explain.traditional import Step, StepLister
-from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree, table_name, was_measured
+from aurora_mysql.sql.statements.select.explain.tree import plan_tree, table_name, was_measured
 from aurora_mysql.util.json_types import JsonValue
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.services import InstanceServices
 
 _INTERRUPTIONS = (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK, ER.QUERY_INTERRUPTED, ER.INTERNAL_ERROR, ER.QUERY_TIMEOUT)
 _TEXT = ColumnType("varchar", 255, charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
@@ -138,14 +135,14 @@ class ExplainPlan:
             return []
         (select, bound, trace), began_s = self.query, perf_counter()
         if not uses_duckdb and not self.analyze:
-            return describe_tree(bound, trace, params)
+            return TreeWriter(trace, params).describe(bound)
         if not uses_duckdb and (found := await try_run(select.program, ctx, tx, params, observe=trace.observe)):
             actual = f"  (actual time={(perf_counter() - began_s) * 1000:.3f} rows={len(found.rows)} loops=1)"
             trace.finish()
-            first, *rest = describe_tree(bound, trace, params)
+            first, *rest = TreeWriter(trace, params).describe(bound)
             return [f"{first}{actual} (rows read={trace.rows_read})", *rest]
-        context = TreeContext(self._names(), [column.name for column in select.columns])
-        return plan_tree(await self._duckdb_plan(select, ctx, tx, params), context)
+        plan = await self._duckdb_plan(select, ctx, tx, params)
+        return plan_tree(plan, self._names(), [column.name for column in select.columns])
 
     async def _row(self, step: Step, tx: Transaction) -> Row:
         rows: int | None = None
@@ -220,11 +217,8 @@ def plan_explain(
     `form` is TRADITIONAL, TREE or JSON. EXPLAIN ANALYZE runs the query and defaults to TREE.
 
     Raises:
-        MySQLError: 1064 if `ast` is not a query, 1791 for an unknown format; or as for SELECT.
+        MySQLError: 1064 if `ast` is not a query; or as for SELECT.
     """
-    form = form.upper()
-    if form not in ("TRADITIONAL", "TREE", "JSON"):
-        raise mysql_error(ER.UNKNOWN_EXPLAIN_FORMAT, form)
     if not isinstance(ast, exp.Query):
         raise mysql_error(ER.PARSE_ERROR, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.queries import Recursion, Select, SetOperation
@@ -10,11 +10,9 @@ from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.lower.rows.nodes import Accumulator, WindowCall
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
-from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.trace import Trace
-from aurora_mysql.sql.statements.select.explain.expressions import ExpressionWriter
-from aurora_mysql.sql.statements.select.explain.row_nodes import list_computed
+from aurora_mysql.sql.statements.select.explain.expressions import ExpressionWriter, list_computed
 from aurora_mysql.sql.statements.select.explain.traditional import classify_search, find_wrapped, list_subqueries
+from aurora_mysql.sql.statements.select.explain.tree import nest_lines
 
 _READS = {
     "ALL": "Table scan",
@@ -28,15 +26,7 @@ _READS = {
 }
 
 
-def describe_tree(query: Query, trace: Trace, params: Sequence[Value]) -> list[str]:
-    return _TreeWriter(trace, params).describe(query)
-
-
-def _nest(title: str, lines: Iterable[str]) -> list[str]:
-    return [f"-> {title}", *(f"    {line}" for line in lines)]
-
-
-class _TreeWriter(ExpressionWriter):
+class TreeWriter(ExpressionWriter):
     def describe(self, query: Query) -> list[str]:
         if isinstance(query, Select):
             return self._describe_block(query)
@@ -45,7 +35,7 @@ class _TreeWriter(ExpressionWriter):
         else:
             assert isinstance(query, Recursion)
             title, branches = "Repeat until convergence", (query.seed, *query.steps)
-        return _nest(title, [line for branch in branches for line in self.describe(branch)])
+        return nest_lines(title, [line for branch in branches for line in self.describe(branch)])
 
     def _describe_block(self, select: Select) -> list[str]:
         plan, groups = self._planner.plan(select), select.groups
@@ -59,46 +49,44 @@ class _TreeWriter(ExpressionWriter):
         if groups is not None:
             keys = f" by {self._join(term.value for term in groups.keys)}" if groups.keys else ""
             computed = self._join(list_computed(self._trace.context, groups.aggregates, Accumulator))
-            lines = _nest(f"{'Group aggregate' if keys else 'Aggregate'}: {computed}{keys}", lines)
+            lines = nest_lines(f"{'Group aggregate' if keys else 'Aggregate'}: {computed}{keys}", lines)
         lines = self._filter(select.having, lines)
         if select.windows:
             computed = self._join(list_computed(self._trace.context, select.windows, WindowCall))
-            lines = _nest(f"Window aggregate: {computed}", lines)
+            lines = nest_lines(f"Window aggregate: {computed}", lines)
         if select.order and (groups or select.windows or plan.count_sorted(select.order) < len(select.order)):
             terms = (self._format(term.value) + " DESC" * term.descends for term in select.order)
-            lines = _nest(f"Sort: {', '.join(terms)}", lines)
+            lines = nest_lines(f"Sort: {', '.join(terms)}", lines)
         if select.distinct:
-            lines = _nest("Remove duplicates", lines)
+            lines = nest_lines("Remove duplicates", lines)
         if select.limit is not None and select.offset is not None:
-            lines = _nest(f"Limit/Offset: {self._join((select.limit, select.offset), '/')} row(s)", lines)
+            lines = nest_lines(f"Limit/Offset: {self._join((select.limit, select.offset), '/')} row(s)", lines)
         elif select.limit is not None:
-            lines = _nest(f"Limit: {self._format(select.limit)} row(s)", lines)
+            lines = nest_lines(f"Limit: {self._format(select.limit)} row(s)", lines)
         for query in list_subqueries(self._trace.context, plan, select):
             kind = "dependent" if self._planner.dependencies.find(query) else "run only once"
-            lines += _nest(f"Subquery ({kind})", self.describe(query))
+            lines += nest_lines(f"Subquery ({kind})", self.describe(query))
         return lines
 
     def _describe_loops(self, nest: Loops, plan: BlockPlan) -> list[str]:
         lines: list[str] = []
         for loop in nest.loops:
             if loop.optional is not None:
-                joined = _nest("Nested loop left join", lines + self._describe_loops(loop.optional, plan))
+                joined = nest_lines("Nested loop left join", lines + self._describe_loops(loop.optional, plan))
                 lines = self._filter(loop.filters, joined)
             else:
                 read = self._filter(loop.filters, self._describe_read(loop, plan))
-                lines = _nest("Nested loop inner join", lines + read) if lines else read
+                lines = nest_lines("Nested loop inner join", lines + read) if lines else read
         return self._filter(nest.filters, lines or ["-> Rows fetched before execution"])
 
     def _describe_read(self, loop: Loop, plan: BlockPlan) -> list[str]:
         source, search = loop.source, loop.search
         assert source is not None
         if search is None or (access := classify_search(self._trace.context, search, plan)) == "ALL":
-            inner = (
-                _nest("Materialize", self.describe(loop.query or source.query))
-                if isinstance(source, DerivedSource)
-                else []
-            )
-            return _nest(f"Table scan on {source.alias}{self._format_counts(loop)}", inner)
+            inner = []
+            if isinstance(source, DerivedSource):
+                inner = nest_lines("Materialize", self.describe(loop.query or source.query))
+            return nest_lines(f"Table scan on {source.alias}{self._format_counts(loop)}", inner)
         names = [column.name for column in search.table.columns]
         title = f"{_READS[access]} on {source.alias} using {', '.join(search.index_names)}"
         if search.needed != "All":
@@ -117,4 +105,4 @@ class _TreeWriter(ExpressionWriter):
         return estimate + actual * self._trace.is_complete
 
     def _filter(self, conditions: Sequence[Expr], lines: list[str]) -> list[str]:
-        return _nest(f"Filter: {' and '.join(map(self._format, conditions))}", lines) if conditions else lines
+        return nest_lines(f"Filter: {' and '.join(map(self._format, conditions))}", lines) if conditions else lines

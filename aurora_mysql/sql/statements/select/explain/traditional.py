@@ -19,7 +19,7 @@ from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop
 from aurora_mysql.sql.plan.restrictions import Restriction
 from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.result_types import character_bytes
-from aurora_mysql.sql.statements.select.explain.row_nodes import simplify
+from aurora_mysql.sql.statements.select.explain.expressions import simplify
 
 _BYTES = {"tinyint": 1, "smallint": 2, "mediumint": 3, "int": 4, "bigint": 8, "date": 3, "datetime": 5, "year": 1}
 
@@ -170,32 +170,33 @@ class StepLister:
         search = loop.search
         if search is not None:
             step.table, step.possible = search.table, ",".join(search.usable) or None
-        if search is not None and self._uses_indexes and search.inverted:
-            step.access, step.key = classify_search(self._context, search, plan), ",".join(search.index_names)
-        elif (
-            search is not None
-            and self._uses_indexes
-            and (access := classify_search(self._context, search, plan)) != "ALL"
-        ):
-            step.access, step.first_position = access, search.index.positions[0]
-            step.key = ",".join(index.name for index, _ in search.scans)
-            lengths = []
-            for index, ranges in search.scans:
-                used = max(len({one.position for one in each.restrictions}) for each in ranges) or index.declared
-                lengths.append(sum(_count_bytes(search.table.columns[at]) for at in index.positions[:used]))
-            step.key_length = ",".join(map(str, lengths))
-            if access in ("const", "eq_ref", "ref"):
-                step.ref = ",".join(_name_reference(self._context, one, plan) for one in search.ranges[0].prefix)
-            step.extras += ["Backward index scan"] if search.backwards and not search.is_one_row else []
-            if search.needed != "All":
-                step.access = "range"
-                step.extras.append("Using index for group-by")
-            elif self._planner.compiled is not None and search in self._planner.compiled.covering:
-                step.extras.append("Using index")
+            step.access = classify_search(self._context, search, plan) if self._uses_indexes else "ALL"
+            if step.access != "ALL":
+                self._describe_search(step, search, plan)
         if step.access == "ALL" and search is not None and search.is_restricted:
             step.extras.append("Using where")
         elif loop.filters and step.access != "const":
             step.extras.insert(0, "Using where")
+
+    def _describe_search(self, step: Step, search: Search, plan: BlockPlan) -> None:
+        if search.inverted:
+            step.key = ",".join(search.index_names)
+            return
+        step.first_position = search.index.positions[0]
+        step.key = ",".join(index.name for index, _ in search.scans)
+        lengths = []
+        for index, ranges in search.scans:
+            used = max(len({one.position for one in each.restrictions}) for each in ranges) or index.declared
+            lengths.append(sum(_count_bytes(search.table.columns[at]) for at in index.positions[:used]))
+        step.key_length = ",".join(map(str, lengths))
+        if step.access in ("const", "eq_ref", "ref"):
+            step.ref = ",".join(_name_reference(self._context, one, plan) for one in search.ranges[0].prefix)
+        step.extras += ["Backward index scan"] if search.backwards and not search.is_one_row else []
+        if search.needed != "All":
+            step.access = "range"
+            step.extras.append("Using index for group-by")
+        elif self._planner.compiled is not None and search in self._planner.compiled.covering:
+            step.extras.append("Using index")
 
     def _list_stages(self, select: Select, plan: BlockPlan) -> list[str]:
         is_grouped = select.groups is not None or bool(select.windows)

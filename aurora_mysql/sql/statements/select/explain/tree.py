@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NotRequired, TypedDict
 
-_INDENT = "    "
 _JOINS = {
     "INNER": "Inner hash join", "LEFT": "Left hash join", "RIGHT": "Right hash join", "OUTER": "Full hash join",
     "SEMI": "Hash semijoin", "RIGHT_SEMI": "Hash semijoin", "MARK": "Hash semijoin", "ANTI": "Hash antijoin",
@@ -18,18 +16,9 @@ _JOINS = {
 _WRAPPERS = re.compile(r"__internal_\w+\(|lower\(strip_accents\(")
 #: The aggregate that selects a functionally dependent column.
 _FIRST_OF_GROUP = re.compile(r"\"?first\"?\(")
+_RESULT_COLUMN = re.compile(r"\bc(\d+)\b")
 #: Operators that are omitted because they don't affect how rows are found.
 _OMITTED = frozenset(("PROJECTION", "RESULT_COLLECTOR", "EXPLAIN_ANALYZE"))
-
-
-@dataclass
-class _Operator:
-    """A node of the tree: its output `lines`, outermost first, and its `columns` if they are known."""
-
-    lines: list[str]
-    rows: str
-    children: list[_Operator] = field(default_factory=list)
-    columns: list[str] | None = None
 
 
 def was_measured(plan: str) -> bool:
@@ -37,48 +26,25 @@ def was_measured(plan: str) -> bool:
     return '"operator"' in plan
 
 
-@dataclass
-class TreeContext:
-    """Information for the tree that DuckDB's plan lacks.
+def plan_tree(plan: str, tables: Mapping[str, str], result: Sequence[str] = ()) -> list[str]:
+    """Render the output of DuckDB's EXPLAIN (FORMAT JSON) or EXPLAIN (ANALYZE, FORMAT JSON) as the lines of a tree.
 
-    Attributes:
-        tables: the user-visible table names, by DuckDB name.
-        result: the names of the result columns, which sorts refer to as c1, c2, ...
+    `tables` has the user-visible table names by DuckDB name. `result` has the names of the result columns, which
+    sorts refer to as c1, c2, ...
     """
-
-    tables: Mapping[str, str] = field(default_factory=dict)
-    result: Sequence[str] = ()
-
-
-def plan_tree(plan: str, context: TreeContext) -> list[str]:
-    """Render the output of DuckDB's EXPLAIN (FORMAT JSON) or EXPLAIN (ANALYZE, FORMAT JSON) as the lines of a tree."""
     document = json.loads(plan)
     roots = document["operator"] if isinstance(document, dict) else document
-    return [line for root in roots for line in _lines(_operator(root, context), 0)]
+    return [line for root in roots for line in _render(root, tables, result)[0]]
+
+
+def nest_lines(title: str, lines: Iterable[str]) -> list[str]:
+    return [f"-> {title}", *(f"    {line}" for line in lines)]
 
 
 def table_name(physical: str, tables: Mapping[str, str]) -> str:
     """Return the user-visible name for DuckDB's ``catalog.schema.table``."""
     name = physical.rpartition(".")[2]
     return tables.get(name, name)
-
-
-_RESULT_COLUMN = re.compile(r"\bc(\d+)\b")
-
-
-def _name(number: re.Match[str], names: Sequence[str]) -> str:
-    index = int(number[1]) - 1
-    return names[index] if 0 <= index < len(names) else number[0]
-
-
-def _lines(operator: _Operator, depth: int) -> list[str]:
-    lines = []
-    for line in operator.lines:
-        lines.append(f"{_INDENT * depth}-> {line}{operator.rows if line is operator.lines[0] else ''}")
-        depth += 1
-    for child in operator.children:
-        lines += _lines(child, depth)
-    return lines
 
 
 class _PlanNode(TypedDict):
@@ -91,45 +57,41 @@ class _PlanNode(TypedDict):
     intermediate_rows: NotRequired[int]
 
 
-def _operator(node: _PlanNode, context: TreeContext) -> _Operator:
-    children = [_operator(child, context) for child in node.get("children", ())]
+def _render(node: _PlanNode, tables: Mapping[str, str], result: Sequence[str]) -> tuple[list[str], list[str] | None]:
+    """Return the lines of an operator and its inputs, and the operator's columns if they are known."""
+    children = [_render(child, tables, result) for child in node.get("children", ())]
+    lines = [line for child_lines, _ in children for line in child_lines]
     name, info = str(node["name"]).strip(), node.get("extra_info") or {}
-    below = children[0].columns if len(children) == 1 else None
+    below = children[0][1] if len(children) == 1 else None
+
+    def name_result(number: re.Match[str]) -> str:
+        return result[int(number[1]) - 1] if 0 < int(number[1]) <= len(result) else number[0]
 
     def items(key: str) -> list[str]:
         raw = info.get(key, [])
         cleaned = [_clean_expression(str(item), below) for item in ([raw] if isinstance(raw, str) else raw) if item]
-        if key == "Order By":
-            return [_RESULT_COLUMN.sub(lambda number: _name(number, context.result), item) for item in cleaned]
-        return cleaned
+        return [_RESULT_COLUMN.sub(name_result, item) for item in cleaned] if key == "Order By" else cleaned
 
-    rows = f"  (rows={info['Estimated Cardinality']})" if "Estimated Cardinality" in info else ""
-    if "intermediate_rows" in node:
-        took_ms = float(node["timing"]) * 1000
-        rows += f" (actual time={took_ms:.3f} rows={node['intermediate_rows']} loops=1)"
-    if name in _OMITTED:
-        for child in children:
-            child.columns = items("Projections") if name == "PROJECTION" else child.columns
-        return children[0] if len(children) == 1 else _Operator([], rows, children)
-    columns = below
-    if name in ("SEQ_SCAN", "TABLE_SCAN"):
-        columns = items("Projections")
-    elif name.endswith("GROUP_BY"):
-        columns = items("Groups") + items("Aggregates")
-    return _Operator(_describe(name, items, info, context), rows, children, columns)
+    if name not in _OMITTED:
+        titles = _describe(name, items, info, tables)
+        if "Estimated Cardinality" in info:
+            titles[0] += f"  (rows={info['Estimated Cardinality']})"
+        if "intermediate_rows" in node:
+            titles[0] += f" (actual time={float(node['timing']) * 1000:.3f} rows={node['intermediate_rows']} loops=1)"
+        for title in reversed(titles):
+            lines = nest_lines(title, lines)
+    if name in ("SEQ_SCAN", "TABLE_SCAN") or (name == "PROJECTION" and len(children) == 1):
+        return lines, items("Projections")
+    return lines, items("Groups") + items("Aggregates") if name.endswith("GROUP_BY") else below
 
 
 def _describe(
-    name: str,
-    items: Callable[[str], list[str]],
-    info: Mapping[str, str | list[str]],
-    context: TreeContext,
+    name: str, items: Callable[[str], list[str]], info: Mapping[str, str | list[str]], tables: Mapping[str, str]
 ) -> list[str]:
     """Return the tree lines for one operator, outermost first."""
     conditions = " and ".join(items("Conditions"))
     if name in ("SEQ_SCAN", "TABLE_SCAN"):
-        physical = str(info.get("Table", "")).rpartition(".")[2]
-        access = f"Table scan on {table_name(physical, context.tables) or '<temporary>'}"
+        access = f"Table scan on {table_name(str(info.get('Table', '')), tables) or '<temporary>'}"
         filters = items("Filters")
         condition = filters[0] if len(filters) == 1 else f"({' and '.join(filters)})"
         return ([f"Filter: {condition}"] if filters else []) + [access]
@@ -146,12 +108,9 @@ def _describe(
         return [f"Aggregate: {_join_resolved(items('Aggregates'))}"]
     if name == "TOP_N":
         return [f"Limit: {info.get('Top')} row(s)", f"Sort: {', '.join(items('Order By'))}"]
-    simple = _SIMPLE.get(name)
-    if simple is not None:
-        title, key = simple
-        details = ", ".join(items(key)) if key else ""
-        return [f"{title}: {details}" if details else title]
-    return [name.replace("_", " ").capitalize()]
+    title, key = _SIMPLE.get(name, (name.replace("_", " ").capitalize(), ""))
+    details = ", ".join(items(key)) if key else ""
+    return [f"{title}: {details}" if details else title]
 
 
 #: For each simple operator, its title and the key of the detail that follows the title.

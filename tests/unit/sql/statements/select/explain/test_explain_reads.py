@@ -11,7 +11,7 @@ import pytest
 
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree
+from aurora_mysql.sql.statements.select.explain.tree import plan_tree
 from tests.support.outcomes import outcomes_of
 from tests.support.query_session import bypass_row_store
 from tests.support.schema_session import SchemaSession, with_session
@@ -101,7 +101,7 @@ def test_explain_reports_access_paths(tmp_path: Path) -> None:
 def test_expressions_are_printed_in_client_syntax(expression: str, columns: list[str], text: str) -> None:
     below = {"name": "SEQ_SCAN", "extra_info": {"Table": "vol.main.t1", "Projections": columns}}
     plan = [{"name": "FILTER", "extra_info": {"Expression": expression}, "children": [below]}]
-    assert plan_tree(json.dumps(plan), TreeContext({"t1": "c"})) == [f"-> Filter: {text}", "    -> Table scan on c"]
+    assert plan_tree(json.dumps(plan), {"t1": "c"}) == [f"-> Filter: {text}", "    -> Table scan on c"]
 
 
 def test_unloaded_table_shows_the_index_that_it_will_use(tmp_path, monkeypatch):
