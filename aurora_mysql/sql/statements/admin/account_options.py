@@ -24,10 +24,6 @@ class AccountOptions:
     fields: dict[str, Any] = dataclasses.field(default_factory=dict)
     controls: dict[str, int] = dataclasses.field(default_factory=dict)
 
-    @property
-    def is_empty(self) -> bool:
-        return not (self.fields or self.controls)
-
     def apply(self, user: User) -> User:
         # The time serves as a version, because a counter would repeat when an account is dropped and created again.
         controls, version = dict(self.controls), time.time_ns() // 1000

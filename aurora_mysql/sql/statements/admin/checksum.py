@@ -46,17 +46,11 @@ def plan_checksum(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run, columns=columns)
 
 
-def checksum_query(table: Table) -> str:
-    parts = []
-    for column in table.user_columns:
-        name = backtick(column.name)
-        parts.append(f"IF({name} IS NULL, 'N', CONCAT(LENGTH({name}), ':', {name}))")
-    full = f"{backtick(table.database)}.{backtick(table.name)}"
-    return f"SELECT COALESCE(SUM(CRC32(CONCAT({', '.join(parts)}))), 0) % 4294967296 FROM {full}"
-
-
 async def _checksum(plan_ctx: PlanContext, catalog: Catalog, table: Table, ctx: SessionContext) -> int:
-    sql = checksum_query(table)
+    names = [backtick(column.name) for column in table.user_columns]
+    parts = ", ".join(f"IF({name} IS NULL, 'N', CONCAT(LENGTH({name}), ':', {name}))" for name in names)
+    full = f"{backtick(table.database)}.{backtick(table.name)}"
+    sql = f"SELECT COALESCE(SUM(CRC32(CONCAT({parts}))), 0) % 4294967296 FROM {full}"
     inner = PlanContext(
         catalog, table.database, ctx, plan_ctx.engine, plan_ctx.services, sql, needs=RequiredPrivileges()
     )

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -29,21 +32,31 @@ def plan_alter_system(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         READ REPLICA FAILURE [TO ALL | TO "name"]
     """
     plan_ctx.require("SUPER")
+    inject = _parse_fault(cur)
+
+    async def run(ctx: SessionContext) -> None:
+        inject(plan_ctx.services.cluster)
+
+    return ActionPlan(run)
+
+
+def _parse_fault(cur: TokenCursor) -> Callable[[ClusterView], None]:
     if cur.accept_word("CRASH"):
         cur.accept_any("INSTANCE", "DISPATCHER", "NODE")  # one process is all three
         cur.expect_end()
-
-        async def crash(ctx: SessionContext) -> None:
-            plan_ctx.services.cluster.crash()
-
-        return ActionPlan(crash)
+        return lambda cluster: cluster.crash()
     cur.expect_word("SIMULATE")
     percent = cur.expect_integer()
     cur.expect_word("PERCENT")
     if not 0 <= percent <= 100:
         raise mysql_error(ER.WRONG_ARGUMENTS, "SIMULATE")
     if cur.accept_word("READ"):
-        return _plan_reader_failure(cur, percent, plan_ctx)
+        cur.expect_word("REPLICA", "FAILURE")
+        reader: str | None = None
+        if cur.accept_word("TO") and not cur.accept_word("ALL"):
+            reader = cur.accept_string() or cur.expect_ident()
+        seconds = _interval_s(cur)
+        return lambda cluster: cluster.simulate_reader_fault(percent, seconds, reader)
     cur.expect_word("DISK")
     delay_ms: tuple[float, float] | None = None
     if cur.accept_word("CONGESTION"):
@@ -64,24 +77,7 @@ def plan_alter_system(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             cur.expect_word("NODE")
             node = cur.expect_integer()
     seconds = _interval_s(cur)
-
-    async def simulate(ctx: SessionContext) -> None:
-        plan_ctx.services.cluster.simulate_disk_fault(percent, seconds, delay_ms=delay_ms, disk=disk, node=node)
-
-    return ActionPlan(simulate)
-
-
-def _plan_reader_failure(cur: TokenCursor, percent: int, plan_ctx: PlanContext) -> Plan:
-    cur.expect_word("REPLICA", "FAILURE")
-    reader: str | None = None
-    if cur.accept_word("TO") and not cur.accept_word("ALL"):
-        reader = cur.accept_string() or cur.expect_ident()
-    seconds = _interval_s(cur)
-
-    async def simulate(ctx: SessionContext) -> None:
-        plan_ctx.services.cluster.simulate_reader_fault(percent, seconds, reader)
-
-    return ActionPlan(simulate)
+    return lambda cluster: cluster.simulate_disk_fault(percent, seconds, delay_ms=delay_ms, disk=disk, node=node)
 
 
 def _interval_s(cur: TokenCursor) -> int:

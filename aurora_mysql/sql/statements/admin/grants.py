@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
-import itertools
 from collections.abc import Collection
 
 from aurora_mysql.catalog.accounts import Grant, parse_routine_level, routine_level
 from aurora_mysql.catalog.engine_versions import MYSQL_84, EngineVersion
-from aurora_mysql.catalog.model import Catalog, CatalogDelta
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, View
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import (
     SYSTEM_USER,
@@ -104,16 +103,12 @@ def _check_level(plan_ctx: PlanContext, requested: PrivilegeList, database: str,
     """Check that the static privileges exist at the level."""
     if database.lower() == "information_schema":
         raise mysql_error(ER.DBACCESS_DENIED_ERROR, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
-    if requested.columns and (not table or parse_routine_level(table) is not None):
+    existing = privileges_at_level(database, table, plan_ctx.catalog.engine_version)
+    misplaced = requested.names.intersection(STATIC_PRIVILEGES) - existing
+    if (requested.columns and (not table or parse_routine_level(table) is not None)) or (misplaced and table):
         raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
-    if requested.names.intersection(STATIC_PRIVILEGES) - privileges_at_level(
-        database, table, plan_ctx.catalog.engine_version
-    ):
-        raise (
-            mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
-            if table
-            else mysql_error(ER.WRONG_USAGE, "DB GRANT", "GLOBAL PRIVILEGES")
-        )
+    if misplaced:
+        raise mysql_error(ER.WRONG_USAGE, "DB GRANT", "GLOBAL PRIVILEGES")
 
 
 def _check_objects_exist(
@@ -126,15 +121,13 @@ def _check_objects_exist(
         if not is_built_in and catalog.routine(database, *routine) is None:
             raise mysql_error(ER.SP_DOES_NOT_EXIST, routine[0], f"{database}.{routine[1]}")
         return
-    base_table = catalog.tables.get((database, table))
-    view = catalog.views.get((database, table))
-    if base_table is None and view is None:
+    relation = catalog.views.get((database, table)) or catalog.tables.get((database, table))
+    if relation is None:
         if requested.names.isdisjoint(("CREATE", ALL)) and system.find(database, table) is None:
             raise mysql_error(ER.NO_SUCH_TABLE, database, table)
         return
-    known = {c.name.lower() for c in base_table.user_columns} if base_table is not None else set()
-    if view is not None:
-        known = {name.lower() for name in view.columns}
+    names = relation.columns if isinstance(relation, View) else [column.name for column in relation.user_columns]
+    known = {name.lower() for name in names}
     for _, column in sorted(requested.columns):
         if column.lower() not in known:
             raise mysql_error(ER.BAD_FIELD_ERROR, column, table)
@@ -211,20 +204,16 @@ def merge_grant(catalog: Catalog, account: Account, level: tuple[str, str], adde
     merged = translate_privileges(held.privileges | added.names, version)
     if ALL in merged:
         merged = frozenset({ALL})
-    grant = dataclasses.replace(held, privileges=merged, columns=_merge_columns(held.columns, added.columns))
+    known = {(name, column.lower()) for name, column in held.columns}
+    columns = held.columns | {(name, column) for name, column in added.columns if (name, column.lower()) not in known}
     new = privileges_of(Grant(*account, *level, added.names), version) & DYNAMIC_PRIVILEGES
     grantable = grantable_privileges(held, version) | new if added.option else grantable_privileges(held, version)
     # If only dynamic privileges are granted, GRANT OPTION applies only to them.
     option = held.grant_option or (added.option and not (added.names and added.names <= DYNAMIC_PRIVILEGES))
-    grant = dataclasses.replace(grant, grant_option=option, grantable=None)
+    grant = Grant(*account, *level, merged, option, columns)
     if grantable != grantable_privileges(grant, version):
         grant = dataclasses.replace(grant, grantable=grantable)
     return grant if merged or grant.grant_option or grant.columns else None
-
-
-def _merge_columns(held: frozenset[tuple[str, str]], more: frozenset[tuple[str, str]]) -> frozenset[tuple[str, str]]:
-    known = {(name, column.lower()) for name, column in held}
-    return held | {pair for pair in more if (pair[0], pair[1].lower()) not in known}
 
 
 def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -272,11 +261,8 @@ def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 if held is not None:
                     grants[(*account, database, table)] = _subtract_privileges(held, removed, catalog.engine_version)
         for name in unknown:
-            ctx.warn(
-                "Warning",
-                ER.WARN_DA_PRIVILEGE_NOT_REGISTERED,
-                mysql_error(ER.WARN_DA_PRIVILEGE_NOT_REGISTERED, name).message,
-            )
+            warning = mysql_error(ER.WARN_DA_PRIVILEGE_NOT_REGISTERED, name)
+            ctx.warn("Warning", warning.errno, warning.message)
         return CatalogDelta(grants=grants)
 
     return schema_plan(plan_ctx, delta)
@@ -290,11 +276,9 @@ def _no_grant_error(user: str, host: str, table: str) -> MySQLError:
     routine = parse_routine_level(table)
     if routine is not None:
         return mysql_error(ER.NONEXISTING_PROC_GRANT, user, host, routine[1])
-    return (
-        mysql_error(ER.NONEXISTING_TABLE_GRANT, user, host, table)
-        if table
-        else mysql_error(ER.NONEXISTING_GRANT, user, host)
-    )
+    if table:
+        return mysql_error(ER.NONEXISTING_TABLE_GRANT, user, host, table)
+    return mysql_error(ER.NONEXISTING_GRANT, user, host)
 
 
 def _subtract_privileges(held: Grant, requested: PrivilegeList, version: EngineVersion) -> Grant | None:
@@ -358,7 +342,7 @@ def grants_text(
         if is_all and names != ROUTINE_PRIVILEGES and (level[0] or any(ALL in grant.privileges for grant in grants)):
             listed = [(ALL, option)]
         else:
-            columns = frozenset(itertools.chain.from_iterable(grant.columns for grant in grants))
+            columns = frozenset(pair for grant in grants for pair in grant.columns)
             listed = [(_format_privileges(names, columns), option)]
             listed += [(",".join(sorted(dynamic - grantable)), False), (",".join(sorted(grantable)), True)]
         for text, with_option in listed:
@@ -393,9 +377,9 @@ def _format_privileges(names: frozenset[str], columns: frozenset[tuple[str, str]
 
 def _role_lines(catalog: Catalog, account: Account, mandatory: frozenset[Account], who: str) -> list[str]:
     user = catalog.users.get(account)
-    regular = {(name, host) for name, host, admin in user.roles if not admin} if user is not None else set()
-    regular |= mandatory - {account}
-    admin = {(name, host) for name, host, is_admin in user.roles if is_admin} if user is not None else set()
+    held = user.roles if user is not None else ()
+    regular = {(name, host) for name, host, _ in held} | (mandatory - {account})
+    admin = {(name, host) for name, host, is_admin in held if is_admin}
     lines = []
     for group, tail in ((regular - admin, ""), (admin, " WITH ADMIN OPTION")):
         if group:

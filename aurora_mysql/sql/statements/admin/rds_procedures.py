@@ -1,4 +1,4 @@
-"""Calls of the built-in procedures in the mysql database, except those for replication.
+"""Plans calls of the built-in procedures in the mysql database, and runs those that are not about replication.
 
 The rds_* procedures run with their definer's rights, so EXECUTE is all that a caller needs. A caller who could run the
 equivalent statement, such as KILL or FLUSH LOGS, doesn't need EXECUTE.
@@ -6,7 +6,7 @@ equivalent statement, such as KILL or FLUSH LOGS, doesn't need EXECUTE.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from aurora_mysql.catalog.accounts import routine_level
@@ -35,24 +35,28 @@ _MAX_RETENTION_H = 90 * 24
 _DESCRIPTION = "The hours for which to keep binary logs. NULL means binlog_expire_logs_seconds."
 
 
-def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    """Plan the tokens after CALL. Raises 1305 unless they name one of mysql.rds_*, or mysql.aurora_backtrack."""
+#: The planner of a procedure's arguments, and the global privilege that may replace EXECUTE.
+Procedure = tuple[Callable[[list[str], PlanContext], Plan], str]
+
+
+def plan_procedure(cur: TokenCursor, plan_ctx: PlanContext, procedures: Mapping[str, Procedure]) -> Plan:
+    """Plan the tokens after CALL. Raises 1305 unless they name one of `procedures`, or mysql.aurora_backtrack."""
     database, spelling = cur.expect_program_name()
     database, name = database or plan_ctx.database, spelling.lower()
     if (database.lower(), name) == ("mysql", "aurora_backtrack"):
         return _plan_backtrack(cur, plan_ctx)
-    if database.lower() != "mysql" or name not in _PLANNERS:
+    if database.lower() != "mysql" or name not in procedures:
         raise mysql_error(ER.SP_DOES_NOT_EXIST, "PROCEDURE", f"{database}.{spelling}")
-    planner, alternative = _PLANNERS[name]
-    require_any(plan_ctx, execute_privilege(name), *([(alternative, "", "")] if alternative else []))
-    return planner(parse_arguments(name, cur), plan_ctx)
+    planner, alternative = procedures[name]
+    require_any(plan_ctx, _execute_privilege(name), *([(alternative, "", "")] if alternative else []))
+    return planner(_parse_arguments(name, cur), plan_ctx)
 
 
-def execute_privilege(name: str) -> Privilege:
+def _execute_privilege(name: str) -> Privilege:
     return "EXECUTE", "mysql", routine_level("PROCEDURE", name)
 
 
-def parse_arguments(name: str, cur: TokenCursor) -> list[str]:
+def _parse_arguments(name: str, cur: TokenCursor) -> list[str]:
     """Return the text of each argument of an rds_* procedure. Raises 1064, or 1318 if their number is wrong."""
 
     def parse_argument() -> str:
@@ -77,6 +81,11 @@ def parse_arguments(name: str, cur: TokenCursor) -> list[str]:
     return arguments
 
 
+def build_signal_error(message: str) -> MySQLError:
+    """Return error 1644, which a stored procedure's SIGNAL raises."""
+    return MySQLError(ER.SIGNAL_EXCEPTION, "45000", message)
+
+
 async def _evaluate_integer(name: str, text: str, plan_ctx: PlanContext, ctx: SessionContext) -> int | None:
     """Evaluate the only argument of a procedure, and convert it to the parameter's type."""
     (parameter,) = routine_program(RDS_PROCEDURES[name]).parameters
@@ -91,7 +100,7 @@ def _plan_kill(name: str, arguments: list[str], plan_ctx: PlanContext) -> Plan:
         target = find_session(plan_ctx.services, await _evaluate_integer(name, arguments[0], plan_ctx, ctx) or 0)
         catalog = plan_ctx.engine.catalog
         if not may_kill(catalog, ctx, target):
-            privileges.check(catalog, ctx, [execute_privilege(name)])
+            privileges.check(catalog, ctx, [_execute_privilege(name)])
             if target.user is privileges.INTERNAL_USER:
                 raise mysql_error(ER.KILL_DENIED_ERROR, target.connection_id)
         target.interrupt(whole_connection=name == "rds_kill")
@@ -107,7 +116,7 @@ def _plan_set_read_only(arguments: list[str], plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> Result:
         mode = await _evaluate_integer("rds_set_read_only", arguments[0], plan_ctx, ctx)
         if mode not in (0, 1):
-            raise MySQLError(ER.SIGNAL_EXCEPTION, "45000", "The mode must be 0 (OFF) or 1 (ON)")
+            raise build_signal_error("The mode must be 0 (OFF) or 1 (ON)")
         # The executor has already checked this call's privileges, and never sees those that SET requires.
         plan = plan_set(TokenCursor.from_sql(f"GLOBAL read_only = {'ON' if mode else 'OFF'}"), plan_ctx)
         return await plan.run(ctx, None, ())
@@ -166,21 +175,18 @@ def _plan_set_configuration(arguments: list[str], plan_ctx: PlanContext) -> Plan
 
 
 def _validate_setting(setting: Value, value: Value) -> int | None:
-    """Return the hours to store. Raises 1644, as a procedure's SIGNAL does."""
+    """Return the hours to store. Raises 1644."""
     if setting is None or to_text(setting).lower() != _RETENTION:
-        raise MySQLError(ER.SIGNAL_EXCEPTION, "45000", f"Unknown configuration name; the only one is '{_RETENTION}'")
+        raise build_signal_error(f"Unknown configuration name; the only one is '{_RETENTION}'")
     if value is None:
         return None
     text = to_text(value).strip()
     if not (text.isascii() and text.isdigit() and len(text) < 10 and 1 <= int(text) <= _MAX_RETENTION_H):
-        raise MySQLError(
-            ER.SIGNAL_EXCEPTION, "45000", f"'{_RETENTION}' must be NULL or between 1 and {_MAX_RETENTION_H}"
-        )
+        raise build_signal_error(f"'{_RETENTION}' must be NULL or between 1 and {_MAX_RETENTION_H}")
     return int(text)
 
 
-#: The planner of each procedure, and the global privilege that may replace EXECUTE.
-_PLANNERS: dict[str, tuple[Callable[[list[str], PlanContext], Plan], str]] = {
+PROCEDURES: dict[str, Procedure] = {
     # Anybody may end their own sessions, so these two check EXECUTE when they know the target.
     "rds_kill": (partial(_plan_kill, "rds_kill"), "USAGE"),
     "rds_kill_query": (partial(_plan_kill, "rds_kill_query"), "USAGE"),

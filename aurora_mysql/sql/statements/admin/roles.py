@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
@@ -61,10 +61,14 @@ def activate_default_roles(ctx: SessionContext, services: InstanceServices) -> N
     catalog = services.engine.catalog
     account = (ctx.user.user, ctx.user.host)
     granted = granted_roles(catalog, account)
-    everything = bool(services.variables.get("activate_all_roles_on_login", ctx))
-    user = catalog.users.get(account)
-    chosen = granted if everything else [r for r in (user.default_roles if user is not None else ()) if r in granted]
+    everything = services.variables.get("activate_all_roles_on_login", ctx)
+    chosen = granted if everything else _select_default_roles(catalog, account, granted)
     ctx.roles, ctx.mandatory_roles = tuple(sorted(chosen)), mandatory_roles(catalog)
+
+
+def _select_default_roles(catalog: Catalog, account: Account, granted: Collection[Account]) -> tuple[Account, ...]:
+    user = catalog.users.get(account)
+    return () if user is None else tuple(role for role in user.default_roles if role in granted)
 
 
 # -- statements -----------------------------------------------------------------------------------------------------
@@ -80,9 +84,8 @@ def plan_create_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [name for name in names if name in catalog.users]
         # Scripts for the releases that lacked the built-in role create it themselves.
-        skip_accounts(
-            ctx, "CREATE ROLE", existing, ER.USER_ALREADY_EXISTS, lenient=lenient or set(existing) == {SUPERUSER_ROLE}
-        )
+        is_built_in = set(existing) == {SUPERUSER_ROLE}
+        skip_accounts(ctx, "CREATE ROLE", existing, ER.USER_ALREADY_EXISTS, lenient=lenient or is_built_in)
         new = [name for name in names if name not in existing]
         check_definers(catalog, ctx, "CREATE ROLE", new)
         users: dict[Account, User | None] = {name: User(*name, locked=True, password_expired=True) for name in new}
@@ -129,9 +132,7 @@ def plan_grant_roles(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
         check_role_admin(ctx, catalog, names)
         check_system_accounts(catalog, ctx, accounts)
-        for name in (*names, *accounts):
-            if name not in catalog.users:
-                raise mysql_error(ER.UNKNOWN_AUTHID, *name)
+        check_accounts_exist(catalog, [*names, *accounts])
         if any(is_system_account(catalog, role) for role in expand_roles(catalog, names)):
             check_system_user_grant(catalog, accounts)
         users: dict[Account, User | None] = {}
@@ -142,14 +143,10 @@ def plan_grant_roles(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             user = catalog.users[account]
             held = {(name, host): with_admin for name, host, with_admin in user.roles}
             held |= {name: admin or held.get(name, False) for name in names}
-            users[account] = dataclasses.replace(user, roles=_to_catalog_roles(held))
+            users[account] = dataclasses.replace(user, roles=tuple((*role, held[role]) for role in sorted(held)))
         return CatalogDelta(users=users)
 
     return schema_plan(plan_ctx, delta)
-
-
-def _to_catalog_roles(held: dict[Account, bool]) -> tuple[tuple[str, str, bool], ...]:
-    return tuple((name, host, admin) for (name, host), admin in sorted(held.items()))
 
 
 def plan_revoke_roles(cur: TokenCursor, plan_ctx: PlanContext, *, lenient: bool) -> Plan:
@@ -167,9 +164,8 @@ def plan_revoke_roles(cur: TokenCursor, plan_ctx: PlanContext, *, lenient: bool)
         users: dict[Account, User | None] = {}
         for account in accounts:
             if account not in catalog.users:
-                raise_or_warn(
-                    ctx, mysql_error(ER.USER_DOES_NOT_EXIST if ignore else ER.UNKNOWN_AUTHID, *account), lenient=ignore
-                )
+                errno = ER.USER_DOES_NOT_EXIST if ignore else ER.UNKNOWN_AUTHID
+                raise_or_warn(ctx, mysql_error(errno, *account), lenient=ignore)
                 continue
             for name in names:
                 if name not in catalog.users:
@@ -178,6 +174,12 @@ def plan_revoke_roles(cur: TokenCursor, plan_ctx: PlanContext, *, lenient: bool)
         return CatalogDelta(users=users)
 
     return schema_plan(plan_ctx, delta)
+
+
+def check_accounts_exist(catalog: Catalog, names: Iterable[Account]) -> None:
+    for name in names:
+        if name not in catalog.users:
+            raise mysql_error(ER.UNKNOWN_AUTHID, *name)
 
 
 def check_role_admin(ctx: SessionContext, catalog: Catalog, names: list[Account]) -> None:
@@ -193,7 +195,7 @@ def check_role_admin(ctx: SessionContext, catalog: Catalog, names: list[Account]
 
 
 #: Selects roles from those granted to an account. Raises 3530 for a role that is not granted.
-RoleSelector = Callable[[Account, Iterable[Account]], tuple[Account, ...]]
+RoleSelector = Callable[[Account, Collection[Account]], tuple[Account, ...]]
 
 
 def parse_role_selector(cur: TokenCursor, plan_ctx: PlanContext) -> RoleSelector:
@@ -205,10 +207,9 @@ def parse_role_selector(cur: TokenCursor, plan_ctx: PlanContext) -> RoleSelector
         return lambda account, granted: tuple(sorted(role for role in granted if role not in excluded))
     names = parse_account_list(cur, plan_ctx)
 
-    def listed(account: Account, granted: Iterable[Account]) -> tuple[Account, ...]:
-        held = set(granted)
+    def listed(account: Account, granted: Collection[Account]) -> tuple[Account, ...]:
         for name in names:
-            if name not in held:
+            if name not in granted:
                 raise mysql_error(ER.ROLE_NOT_GRANTED, *name, *account)
         return tuple(sorted(set(names)))
 
@@ -223,11 +224,7 @@ def plan_set_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         catalog = plan_ctx.engine.catalog
         account = (ctx.user.user, ctx.user.host)
         granted = granted_roles(catalog, account)
-        if choice is None:
-            user = catalog.users.get(account)
-            chosen = tuple(r for r in (user.default_roles if user is not None else ()) if r in granted)
-        else:
-            chosen = choice(account, granted)
+        chosen = _select_default_roles(catalog, account, granted) if choice is None else choice(account, granted)
         ctx.roles, ctx.mandatory_roles = chosen, mandatory_roles(catalog)
 
     return ActionPlan(run)

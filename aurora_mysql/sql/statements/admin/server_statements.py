@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
+from functools import partial
 
 from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, ConfigError, mysql_error, unsupported
-from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.access.grant_rules import is_system_session, require_any
+from aurora_mysql.sql.access.grant_rules import SYSTEM_USER, require_any
+from aurora_mysql.sql.access.privileges import has_global_privilege, name_client
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
@@ -48,8 +49,8 @@ def may_kill(catalog: Catalog, ctx: SessionContext, target: SessionContext) -> b
     """Return True if KILL is allowed. Another account's session takes CONNECTION_ADMIN, and maybe SYSTEM_USER."""
     if (target.user.user, target.user.host) == (ctx.user.user, ctx.user.host):
         return True
-    is_admin = privileges.has_privilege(catalog, privileges.accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", "")
-    return is_admin and (is_system_session(catalog, ctx) or not is_system_session(catalog, target))
+    has = partial(has_global_privilege, catalog)
+    return has(ctx, "CONNECTION_ADMIN") and (has(ctx, SYSTEM_USER) or not has(target, SYSTEM_USER))
 
 
 def plan_kill(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -71,9 +72,8 @@ def plan_kill(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
     words: set[str] = set()
-    logs: set[str] = set()
-    read_lock = rotates_binlog = False
-    applies_redo = False
+    log_kinds: set[str | None] = set()
+    read_lock = False
     named: list[tuple[str, str]] = []
     while True:
         log_kind = cur.accept_any(*_LOG_KINDS)
@@ -94,9 +94,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 cur.expect_word("EXPORT")
                 read_lock = True
         elif word == "LOGS":
-            logs.update(_LOG_KINDS[log_kind] if log_kind else LOG_NAMES)
-            rotates_binlog |= log_kind in (None, "BINARY")
-            applies_redo |= log_kind == "ENGINE"
+            log_kinds.add(log_kind)
         words.add(word)
         if word == "PRIVILEGES":
             reported = "FLUSH_PRIVILEGES" if plan_ctx.catalog.engine_version >= MYSQL_84 else "RELOAD"
@@ -114,11 +112,11 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             await table_locks.lock_tables(plan_ctx.engine, ctx, requests)
         elif read_lock:
             await table_locks.acquire_global_read_lock(plan_ctx.engine, ctx)
-        if logs:
+        if logs := {name for kind in log_kinds for name in (_LOG_KINDS[kind] if kind else LOG_NAMES)}:
             await flush_logs(plan_ctx, ctx, logs)
-        if applies_redo:
+        if "ENGINE" in log_kinds:
             await plan_ctx.engine.apply_queue.flush(plan_ctx.engine.visible_lsn)
-        if rotates_binlog and (binlog := plan_ctx.services.active_binlog) is not None:
+        if log_kinds & {None, "BINARY"} and (binlog := plan_ctx.services.active_binlog) is not None:
             await binlog.rotate(ctx)
         if words & {"PRIVILEGES", "USER_RESOURCES"}:
             plan_ctx.services.logins.reset_hourly_counts()
@@ -169,7 +167,7 @@ def resolve_database(catalog: Catalog, ctx: SessionContext, name: str) -> str:
     if name.lower() in ("information_schema", "performance_schema"):
         return name.lower()
     if not Visibility(catalog, ctx).can_use(name):
-        raise mysql_error(ER.DBACCESS_DENIED_ERROR, ctx.user.user, ctx.client.login_host or ctx.user.host, name)
+        raise mysql_error(ER.DBACCESS_DENIED_ERROR, *name_client(ctx), name)
     if name not in catalog.databases and name.lower() not in ("mysql", "sys"):
         raise mysql_error(ER.BAD_DB_ERROR, name)
     return name
@@ -192,8 +190,7 @@ def plan_alter_instance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     services = plan_ctx.services
 
     async def reload(ctx: SessionContext) -> None:
-        catalog = services.engine.catalog
-        if not privileges.has_privilege(catalog, privileges.accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", ""):
+        if not has_global_privilege(services.engine.catalog, ctx, "CONNECTION_ADMIN"):
             raise mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "CONNECTION_ADMIN")
         if services.certificate is None or services.certificate.context is None:
             raise mysql_error(ER.DA_SSL_LIBRARY_ERROR, "TLS is not enabled")

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
 from aurora_mysql.catalog.collations.mariadb import describe_replacement
-from aurora_mysql.catalog.model import VariableValue
+from aurora_mysql.catalog.model import CatalogDelta, VariableValue
 from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
+from aurora_mysql.sql.access.privileges import has_global_privilege
 from aurora_mysql.sql.context.gtid_next import requests_tag
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
@@ -31,12 +32,8 @@ from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value, drop_collat
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.statements.admin.accounts import raise_or_warn
 from aurora_mysql.sql.statements.admin.action import ActionPlan
-from aurora_mysql.sql.statements.admin.persist import persist_variables
 from aurora_mysql.sql.statements.admin.roles import check_mandatory
 from aurora_mysql.sql.statements.transactions import statements
-
-if TYPE_CHECKING:
-    from aurora_mysql.engine.transaction.transaction import Transaction
 
 _SUBQUERY = re.compile(r"\(\s*(?:SELECT|WITH)\b", re.IGNORECASE)
 _QUOTED_NAME = re.compile(r"`([^`]*)`")
@@ -93,7 +90,9 @@ class SetPlan:
             value = next(computed) if setting.text else setting.get_constant(params)
             value = value if setting.kind == "user" else drop_collation(value)
             pairs.append((setting, "NULL" if value is None and setting.text and setting.kind != "user" else value))
-        checked = self._check_all(ctx, pairs)
+        warning_count = len(ctx.warnings)
+        checked = [(setting, self._check(ctx, setting, value)) for setting, value in pairs]
+        del ctx.warnings[warning_count:]  # The assignments repeat these.
         await self._store(ctx, checked)
         if not ctx.autocommit and any(
             (setting.kind, setting.name) == ("session", "autocommit") and value for setting, value in checked
@@ -103,15 +102,6 @@ class SetPlan:
             if not self._sets_purged(setting):
                 self._assign(ctx, setting, value)
         return Ok()
-
-    def _check_all(
-        self, ctx: SessionContext, pairs: Sequence[tuple[_Assignment, Value]]
-    ) -> list[tuple[_Assignment, Any]]:
-        """Return the assignments with their validated values. Their warnings are left to :meth:`_assign`."""
-        warning_count = len(ctx.warnings)
-        checked = [(setting, self._check(ctx, setting, value)) for setting, value in pairs]
-        del ctx.warnings[warning_count:]
-        return checked
 
     def _check(self, ctx: SessionContext, setting: _Assignment, value: Value) -> Any:
         if setting.kind == "user":
@@ -133,10 +123,8 @@ class SetPlan:
         return value
 
     def _check_tag_privileges(self, ctx: SessionContext) -> None:
-        catalog = self._services.engine.catalog
-        accounts = accounts_of(catalog, ctx)
         needed = "TRANSACTION_GTID_TAG", "SESSION_VARIABLES_ADMIN|REPLICATION_APPLIER"
-        if not all(has_privilege(catalog, accounts, name, "", "") for name in needed):
+        if not all(has_global_privilege(self._services.engine.catalog, ctx, name) for name in needed):
             raise mysql_error(
                 ER.SPECIFIC_ACCESS_DENIED,
                 "the TRANSACTION_GTID_TAG and at least one of the: "
@@ -161,7 +149,7 @@ class SetPlan:
                 if setting.kind == "global" and setting.name in SERVER_MODES:
                     transient |= {name for name, is_on in value.items() if not is_on}
         if persisted:
-            await persist_variables(services, ctx, persisted, transient=transient)
+            await _persist(services, ctx, persisted, transient)
         if "log_bin" in persisted and services.binlog is not None:
             await services.binlog.apply_setting(ctx)
 
@@ -214,7 +202,7 @@ def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     settings: list[_Assignment] = []
     params: list[Value] = []
     scope = "session"
-    while True:
+    while not settings or cur.accept_op(","):
         # A scope keyword also applies to the later assignments that have none.
         if (word := cur.accept_any(*_SCOPES)) is not None:
             scope = _SCOPES[word]
@@ -222,8 +210,6 @@ def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         else:
             kind, name, text = _parse_assignment(cur, plan_ctx, scope)
         settings.append(_make_assignment(kind, name, text, params))
-        if not cur.accept_op(","):
-            break
     cur.expect_end()
     plan_ctx.params = params
     return SetPlan(plan_ctx.services, settings)
@@ -239,17 +225,11 @@ def _make_assignment(kind: str, name: str, text: str, params: list[Value]) -> _A
         return _Assignment(kind, name, None if text.upper() == "DEFAULT" else text)
     if kind != "user" and (quoted := _QUOTED_NAME.fullmatch(text)):
         return _Assignment(kind, name, quoted[1])
-    literal = _parse_literal(text)
-    if literal is None:
+    query = split(f"SELECT {text}")[0]
+    if len(query.tokens) != 2 or 1 not in query.literals:
         return _Assignment(kind, name, text=text)
-    params.append(literal[0])
+    params.append(query.literals[1][1])
     return _Assignment(kind, name, param_index=len(params) - 1)
-
-
-def _parse_literal(text: str) -> tuple[Value] | None:
-    """Return the value in a 1-tuple if `text` is a single literal, otherwise None."""
-    statement = split(f"SELECT {text}")[0]
-    return (statement.literals[1][1],) if len(statement.tokens) == 2 and 1 in statement.literals else None
 
 
 def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext, default_scope: str) -> tuple[str, str, str]:
@@ -339,17 +319,46 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     name = "" if cur.at_end else cur.expect_ident().lower()
     cur.expect_end()
 
-    async def run(ctx: SessionContext) -> Result | None:
+    async def run(ctx: SessionContext) -> None:
         persisted = [key for key in plan_ctx.engine.catalog.globals if not key.startswith(RDS_SETTING_PREFIX)]
         if name and name not in persisted:
             raise_or_warn(ctx, mysql_error(ER.VAR_DOES_NOT_EXIST, name), lenient=if_exists)
-            return None
-        removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
-        if removed:
-            await persist_variables(plan_ctx.services, ctx, dict.fromkeys(removed))
-        return None
+        elif removed := [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]:
+            await _persist(plan_ctx.services, ctx, dict.fromkeys(removed), ())
 
     return ActionPlan(run)
+
+
+async def _persist(
+    services: InstanceServices, ctx: SessionContext, values: Mapping[str, VariableValue], transient: Collection[str]
+) -> None:
+    """Store validated global values in the catalog, which takes them to every instance and through failovers.
+
+    They take effect on this instance before this returns. None removes a value. The `transient` values are removed
+    again once they are in the log, so they reach only the running instances.
+
+    Raises:
+        MySQLError: 1836 on a reader, 1205 if running writes don't end, or an error of the commit.
+    """
+    engine = services.engine
+    if not engine.is_writer:
+        raise mysql_error(ER.READ_ONLY_MODE)
+    stops_writes = any(
+        values.get(name) and not services.variables.global_value(name) for name in ("read_only", "super_read_only")
+    )
+    # Backup and cutover scripts set the modes while they hold FLUSH TABLES WITH READ LOCK.
+    ignores_read_lock = values.keys() <= set(SERVER_MODES)
+    owner = engine.locks.create_owner(ctx)
+    try:
+        if stops_writes:  # Wait for schema changes, WRITE table locks and commits in flight.
+            await engine.global_read_lock.acquire(owner, engine.get_metadata_timeout_s(ctx))
+            await engine.commit_log.settled()
+        async with engine.schema.with_internal_change(ctx, ignores_read_lock=ignores_read_lock or stops_writes):
+            await engine.schema.commit(ctx, CatalogDelta(globals=dict(values)), ())
+            if transient:
+                await engine.schema.commit(ctx, CatalogDelta(globals=dict.fromkeys(transient)), ())
+    finally:
+        engine.locks.release_all(owner)
 
 
 async def _evaluate_all(

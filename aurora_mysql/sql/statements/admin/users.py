@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import dataclasses
+import hashlib
+import secrets
 import time
-from collections.abc import Callable
 
-from aurora_mysql.catalog.account_controls import read_controls, with_controls
+from aurora_mysql.catalog.account_controls import DAY_S, read_controls, with_controls
 from aurora_mysql.catalog.accounts import Grant, User
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.catalog.scram import with_password
-from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import check_definers, check_system_accounts, require_any
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variables.variable_definitions import MAX_PASSWORD_HISTORY
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.account_options import AccountOptions, parse_account_options
 from aurora_mysql.sql.statements.admin.accounts import (
@@ -27,8 +29,9 @@ from aurora_mysql.sql.statements.admin.accounts import (
     schema_plan,
     skip_accounts,
 )
-from aurora_mysql.sql.statements.admin.password_history import ReusePolicy
 from aurora_mysql.sql.statements.admin.roles import (
+    RoleSelector,
+    check_accounts_exist,
     check_role_admin,
     parse_role_selector,
     refuse_mandatory,
@@ -36,9 +39,40 @@ from aurora_mysql.sql.statements.admin.roles import (
 )
 
 _CREATE_USER = ("CREATE USER", "", "")
+#: The value is the salt, and then ``time:digest`` for each password, newest first, separated by spaces.
+_HISTORY_ATTRIBUTE = "password_history"
+_ITERATIONS, _SALT_BYTES, _DIGEST_BYTES = 5000, 16, 16
 
 
-# -- accounts -------------------------------------------------------------------------------------------------------
+@dataclasses.dataclass(frozen=True, slots=True)
+class ReusePolicy:
+    """A new password must differ from the last `count`, and from those that were set in the last `days`.
+
+    The history is in `User.attributes`, which earlier releases keep. All its digests have the same salt, so that a
+    check costs the event loop one key derivation however long the history is.
+    """
+
+    count: int = 0
+    days: int = 0
+
+    def remember(self, user: User, password: str, now_s: int) -> User:
+        """Return `user` with `password` in its history. Raises 3638. As in MySQL, the empty password is exempt."""
+        if not password or not (self.count or self.days):
+            return user
+        salt, *entries = user.attributes.get(_HISTORY_ATTRIBUTE, secrets.token_hex(_SALT_BYTES)).split()
+        secret = password.encode(errors="surrogatepass")
+        digest = hashlib.pbkdf2_hmac("sha256", secret, salt.encode(), _ITERATIONS, _DIGEST_BYTES).hex()
+        recent = [
+            entry
+            for number, entry in enumerate(entries)
+            if number < self.count or now_s - int(entry.partition(":")[0]) < self.days * DAY_S
+        ]
+        if any(entry.endswith(digest) for entry in recent):
+            account = f"'{user.user}@{user.host}'"
+            message = f"Cannot use these credentials for {account} because they contradict the password history policy"
+            raise MySQLError(ER.CREDENTIALS_CONTRADICT_TO_HISTORY, "HY000", message)
+        history = " ".join((salt, f"{now_s}:{digest}", *recent[: MAX_PASSWORD_HISTORY - 1]))
+        return dataclasses.replace(user, attributes={**user.attributes, _HISTORY_ATTRIBUTE: history})
 
 
 @dataclasses.dataclass
@@ -93,27 +127,14 @@ def _parse_spec(cur: TokenCursor, plan_ctx: PlanContext) -> _Spec:
     return spec
 
 
-def _parse_default_role(
-    cur: TokenCursor, plan_ctx: PlanContext
-) -> Callable[[SessionContext, Catalog, Account, User | None, bool], User] | None:
-    """Parse ``DEFAULT ROLE ...`` into a function that applies it to an account. CREATE USER also grants the roles."""
+def _parse_default_role(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[RoleSelector | None, list[Account]]:
+    """Parse an optional ``DEFAULT ROLE ...``. Return its selector and the roles that it names."""
     if not cur.accept_word("DEFAULT", "ROLE"):
-        return None
+        return None, []
     start = cur.position
     named = [] if cur.peek_any("NONE", "ALL") else parse_account_list(cur, plan_ctx)
     cur.position = start
-    choice = parse_role_selector(cur, plan_ctx)
-
-    def chosen(ctx: SessionContext, catalog: Catalog, name: Account, user: User | None, new: bool) -> User:
-        if new and user is not None:
-            check_role_admin(ctx, catalog, named)
-            for role in named:
-                if role not in catalog.users:
-                    raise mysql_error(ER.UNKNOWN_AUTHID, *role)
-            user = dataclasses.replace(user, roles=tuple((*role, False) for role in sorted(named)))
-        return with_default_roles(catalog, name, choice, user)
-
-    return chosen
+    return parse_role_selector(cur, plan_ctx), named
 
 
 def _apply_credentials(user: User, spec: _Spec, default_plugin: str) -> User:
@@ -148,7 +169,7 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     require_any(plan_ctx, _CREATE_USER, ("INSERT", "mysql", ""))
     lenient = accept_exists(cur, "NOT")
     specs = cur.parse_list(lambda: _parse_spec(cur, plan_ctx))
-    choice = _parse_default_role(cur, plan_ctx)
+    choice, roles = _parse_default_role(cur, plan_ctx)
     options = parse_account_options(cur)
     cur.expect_end()
     default_plugin = str(plan_ctx.services.variables.get("default_authentication_plugin", plan_ctx.ctx))
@@ -158,13 +179,17 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         existing = [spec.name for spec in specs if spec.name in catalog.users]
         skip_accounts(ctx, "CREATE USER", existing, ER.USER_ALREADY_EXISTS, lenient=lenient)
         check_definers(catalog, ctx, "CREATE USER", [spec.name for spec in specs if spec.name not in existing])
-        users: dict[Account, User | None] = {
+        users = {
             spec.name: _apply_statement(User(*spec.name, plugin=default_plugin), spec, default_plugin, options, reuse)
             for spec in specs
             if spec.name not in existing
         }
-        if choice is not None:
-            users = {name: choice(ctx, catalog, name, new, True) for name, new in users.items()}
+        if choice is not None and users:  # CREATE USER also grants the default roles.
+            check_role_admin(ctx, catalog, roles)
+            check_accounts_exist(catalog, roles)
+            granted = tuple((*role, False) for role in sorted(roles))
+            for name, user in users.items():
+                users[name] = with_default_roles(catalog, name, choice, dataclasses.replace(user, roles=granted))
         return CatalogDelta(users=users) if users else None
 
     return schema_plan(plan_ctx, delta)
@@ -173,11 +198,11 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     lenient = accept_exists(cur, "")
     specs = cur.parse_list(lambda: _parse_spec(cur, plan_ctx))
-    choice = _parse_default_role(cur, plan_ctx)
+    choice, _ = _parse_default_role(cur, plan_ctx)
     options = parse_account_options(cur)
     cur.expect_end()
     own = (plan_ctx.ctx.user.user, plan_ctx.ctx.user.host)
-    if any(spec.name != own for spec in specs) or not options.is_empty:
+    if any(spec.name != own for spec in specs) or options.fields or options.controls:
         require_any(plan_ctx, _CREATE_USER, ("UPDATE", "mysql", ""))
     elif not own[0]:
         raise mysql_error(ER.PASSWORD_ANONYMOUS_USER)
@@ -189,13 +214,13 @@ def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         missing = [spec.name for spec in specs if spec.name not in catalog.users]
         if missing and not lenient:
             raise mysql_error(ER.CANNOT_USER, "ALTER USER", accounts_text(missing))
-        users: dict[Account, User | None] = {
+        users = {
             spec.name: _apply_statement(catalog.users[spec.name], spec, default_plugin, options, reuse)
             for spec in specs
             if spec.name in catalog.users
         }
         if choice is not None:
-            users = {name: choice(ctx, catalog, name, changed, False) for name, changed in users.items()}
+            users = {name: with_default_roles(catalog, name, choice, changed) for name, changed in users.items()}
         return CatalogDelta(users=users) if users else None
 
     return schema_plan(plan_ctx, delta)
@@ -248,12 +273,10 @@ def plan_drop_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def plan_rename_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     require_any(plan_ctx, _CREATE_USER, ("UPDATE", "mysql", ""))
     pairs: list[tuple[Account, Account]] = []
-    while True:
+    while not pairs or cur.accept_op(","):
         old = parse_account(cur, plan_ctx)
         cur.expect_word("TO")
         pairs.append((old, parse_account(cur, plan_ctx)))
-        if not cur.accept_op(","):
-            break
     cur.expect_end()
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.xa.branch import MAX_PART_BYTES, Xid
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.access.privileges import has_global_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -93,22 +94,17 @@ def _plan_recover(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     columns = [from_type(name, ColumnType("bigint", 12)) for name in ("formatID", "gtrid_length", "bqual_length")]
     columns.append(from_type("data", ColumnType("varchar", 4 * MAX_PART_BYTES + 2)))
 
-    def format_data(data: bytes) -> str | bytes:
-        # Clients need the exact bytes, although the column is declared as text.
-        return f"0x{data.hex().upper()}" if as_hex else data
+    def describe(xid: Xid) -> Row:
+        data = xid.gtrid + xid.bqual  # Clients need the exact bytes, although the column is declared as text.
+        return xid.format_id, len(xid.gtrid), len(xid.bqual), f"0x{data.hex().upper()}" if as_hex else data
 
     async def run(ctx: SessionContext) -> Result:
         xids = await engine.xa.list_prepared()
         # Earlier releases gave every account the empty result.
-        if xids and not has_privilege(engine.catalog, accounts_of(engine.catalog, ctx), "XA_RECOVER_ADMIN", "", ""):
-            ctx.warn(
-                "Error",
-                ER.SPECIFIC_ACCESS_DENIED_ERROR,
-                mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "XA_RECOVER_ADMIN").message,
-            )
+        if xids and not has_global_privilege(engine.catalog, ctx, "XA_RECOVER_ADMIN"):
+            cause = mysql_error(ER.SPECIFIC_ACCESS_DENIED_ERROR, "XA_RECOVER_ADMIN")
+            ctx.warn("Error", cause.errno, cause.message)
             raise mysql_error(ER.XAER_RMERR)
-        return ResultSet(
-            columns, [(x.format_id, len(x.gtrid), len(x.bqual), format_data(x.gtrid + x.bqual)) for x in xids]
-        )
+        return ResultSet(columns, [describe(xid) for xid in xids])
 
     return ActionPlan(run, columns=columns)

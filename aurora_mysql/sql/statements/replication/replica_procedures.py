@@ -15,8 +15,8 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, ReplicaState, Until
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.statements.admin import rds_procedures
 from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.admin.rds_procedures import PROCEDURES, build_signal_error, plan_procedure
 from aurora_mysql.sql.statements.admin.set_statement import evaluate
 from aurora_mysql.sql.statements.replication.replica_changes import change_source, get_control, reset_source
 from aurora_mysql.util.redaction import SECRET
@@ -25,11 +25,6 @@ _MAX_MATERIAL_CHARS = 1 << 20
 _SOURCE_READ_ERRORS = (ER.SOURCE_FATAL_ERROR_READING_BINLOG, ER.SERVER_SOURCE_FATAL_ERROR_READING_BINLOG)
 #: A procedure's body takes the control, the session and the arguments by name.
 _Body = Callable[..., Awaitable[None]]
-
-
-def _build_signal(message: str) -> MySQLError:
-    """Return error 1644, which a stored procedure's SIGNAL raises."""
-    return MySQLError(ER.SIGNAL_EXCEPTION, "45000", message)
 
 
 async def _set_source(control: ReplicaControl, ctx: SessionContext, **options: int | str) -> None:
@@ -51,24 +46,20 @@ async def _start(control: ReplicaControl, ctx: SessionContext, **until: Any) -> 
 async def _skip_error(control: ReplicaControl, ctx: SessionContext) -> None:
     def skip(state: ReplicaState) -> ReplicaState:
         if not state.failure.transaction:
-            raise _build_signal("Replication has not stopped at a transaction, so there is nothing to skip")
+            raise build_signal_error("Replication has not stopped at a transaction, so there is nothing to skip")
         return replace(state, position=replace(state.position, skipped=state.failure.transaction))
 
     if control.is_running:
-        raise _build_signal("Replication is running, so there is nothing to skip")
+        raise build_signal_error("Replication is running, so there is nothing to skip")
     await control.change(ctx, skip)
     await control.start_replication(ctx, (await control.read_state()).until)
-
-
-async def _skip_gtid(control: ReplicaControl, ctx: SessionContext, gtids: str) -> None:
-    await control.set_purged(ctx, "+" + gtids)
 
 
 async def _go_to_next_log(control: ReplicaControl, ctx: SessionContext, number: int) -> None:
     def advance(state: ReplicaState) -> ReplicaState:
         base, _, digits = state.position.file.rpartition(".")
         if state.failure.errno not in _SOURCE_READ_ERRORS or digits.lstrip("0") != str(number):
-            raise _build_signal(f"Replication has not stopped with error 1236 in log number {number}")
+            raise build_signal_error(f"Replication has not stopped with error 1236 in log number {number}")
         return change_source(state, {"log_file": f"{base}.{number + 1:0{len(digits)}}"})
 
     await control.change(ctx, advance)
@@ -77,13 +68,13 @@ async def _go_to_next_log(control: ReplicaControl, ctx: SessionContext, number: 
 
 async def _import_material(control: ReplicaControl, ctx: SessionContext, material: str) -> None:
     if len(material) > _MAX_MATERIAL_CHARS:
-        raise _build_signal("The SSL material is larger than 1 MiB")
+        raise build_signal_error("The SSL material is larger than 1 MiB")
     try:
         parts = json.loads(material, strict=False)  # Aurora's manual puts raw line breaks into the strings.
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=parts["ssl_ca"])
         client_pem = parts["ssl_cert"] + "\n" + parts["ssl_key"] if parts.get("ssl_cert") else ""
     except (ValueError, KeyError, TypeError, ssl.SSLError):
-        raise _build_signal(
+        raise build_signal_error(
             "The SSL material must be a JSON object with PEM text in ssl_ca, and optionally in ssl_cert and ssl_key"
         ) from None
     await _store_material(control, ctx, ca_pem=parts["ssl_ca"], client_pem=client_pem)
@@ -106,7 +97,7 @@ _DEFINITIONS: dict[str, tuple[_Body, Sequence[str]]] = {
     "rds_start_replication_until_gtid": (_start, ("after_gtids",)),
     "rds_stop_replication": (lambda control, ctx: control.stop_replication(ctx), ()),
     "rds_skip_repl_error": (_skip_error, ()),
-    "rds_skip_transaction_with_gtid": (_skip_gtid, ("gtids",)),
+    "rds_skip_transaction_with_gtid": (lambda control, ctx, gtids: control.set_purged(ctx, "+" + gtids), ("gtids",)),
     "rds_gtid_purged": (lambda control, ctx, gtids: control.set_purged(ctx, gtids), ("gtids",)),
     "rds_next_source_log": (_go_to_next_log, ("number",)),
     "rds_import_binlog_ssl_material": (_import_material, ("material",)),
@@ -135,20 +126,13 @@ def _plan_call(name: str, body: _Body, parameters: Sequence[str], arguments: lis
     return ActionPlan(call, schema=True)
 
 
-PROCEDURES: dict[str, Callable[[list[str], PlanContext], Plan]] = {
-    spelling: partial(_plan_call, spelling, *definition)
+_ALL_PROCEDURES = PROCEDURES | {
+    spelling: (partial(_plan_call, spelling, *definition), "")
     for name, definition in _DEFINITIONS.items()
     for spelling in (name, name.replace("source", "master"))
 }
 
 
 def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    """Plan the tokens after CALL for a built-in procedure. `rds_procedures` has those that are not in this module."""
-    start = cur.position
-    database, name = cur.expect_program_name()
-    planner = PROCEDURES.get(name.lower())
-    if planner is None or (database or plan_ctx.database).lower() != "mysql":
-        cur.position = start
-        return rds_procedures.plan_call(cur, plan_ctx)
-    plan_ctx.require(*rds_procedures.execute_privilege(name))
-    return planner(rds_procedures.parse_arguments(name.lower(), cur), plan_ctx)
+    """Plan the tokens after CALL for any built-in procedure."""
+    return plan_procedure(cur, plan_ctx, _ALL_PROCEDURES)

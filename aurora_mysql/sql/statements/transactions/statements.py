@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import re
 from functools import partial
-from typing import TYPE_CHECKING
 
 from aurora_mysql.engine.transaction.read_view import start_snapshot
+from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.branch import Branch, XaState
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
@@ -18,9 +18,6 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.statements.transactions import table_locks
-
-if TYPE_CHECKING:
-    from aurora_mysql.engine.transaction.transaction import Transaction
 
 KEYWORDS = list_keywords(Trait.TRANSACTION_CONTROL)
 
@@ -157,7 +154,8 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
         if ctx.table_locks:
             await commit(ctx)
         table_locks.unlock_tables(engine, ctx)
-        table_locks.release_global_read_lock(engine, ctx)
+        if ctx.lock_owner is not None:
+            engine.global_read_lock.release(ctx.lock_owner)
     elif keyword == "LOCK" and words[1:2] in (["TABLES"], ["TABLE"]):
         read = partial(table_locks.parse_lock_tables, statement.text, ctx, engine.catalog)
         requests = await asyncio.to_thread(read) if len(words) > _THREAD_PARSE_THRESHOLD else read()

@@ -72,7 +72,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
         for table, _ in tables:
             if table.id in engine.crashed:
                 raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
-        if any(mode == "WRITE" for mode in modes.values()) and not engine.is_writer:
+        if "WRITE" in modes.values() and not engine.is_writer:
             raise mysql_error(ER.READ_ONLY_MODE)
         acquired: list[Resource] = []
         try:
@@ -133,11 +133,8 @@ def _resolve_modes(
             base_tables = _base_tables(catalog, relation, INVOKER)
             keys = [key for _, key in base_tables]
             others = [(security_ctx, key) for security_ctx, key in base_tables if not _may_lock(catalog, ctx, key)]
-            privileges.check_required(
-                catalog,
-                ctx,
-                [ContextPrivileges(security_ctx, _required_privileges(*key), {}) for security_ctx, key in others],
-            )
+            needs = [ContextPrivileges(security_ctx, _required_privileges(*key), {}) for security_ctx, key in others]
+            privileges.check_required(catalog, ctx, needs)
         for key in keys:
             if modes.get(key) != "WRITE":
                 modes[key] = mode
@@ -202,15 +199,8 @@ def unlock_tables(engine: Engine, ctx: SessionContext) -> None:
     """Release the session's table locks, but not its global read lock."""
     if ctx.table_locks:
         owner = session_owner(engine, ctx)
-        _release(
-            engine,
-            owner,
-            [
-                one.resource
-                for one in list_held(engine.locks, owner.id)
-                if one.resource[0] in (LockKind.METADATA, LockKind.TABLE)
-            ],
-        )
+        held = [one.resource for one in list_held(engine.locks, owner.id)]
+        _release(engine, owner, [resource for resource in held if resource[0] in (LockKind.METADATA, LockKind.TABLE)])
         ctx.table_locks.clear()
         engine.locks.set_table_locker(ctx.connection_id, False)
 
@@ -224,11 +214,6 @@ async def acquire_global_read_lock(engine: Engine, ctx: SessionContext) -> None:
     await engine.global_read_lock.acquire(session_owner(engine, ctx), engine.get_metadata_timeout_s(ctx))
     if engine.is_writer:
         await engine.commit_log.settled()
-
-
-def release_global_read_lock(engine: Engine, ctx: SessionContext) -> None:
-    if ctx.lock_owner is not None:
-        engine.global_read_lock.release(ctx.lock_owner)
 
 
 def end_session(engine: Engine, ctx: SessionContext) -> None:
