@@ -10,7 +10,7 @@ from decimal import Decimal
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.parse.created_columns import list_created_items
+from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS, word_set
 from aurora_mysql.sql.parse.tokens.statement import (
     PARAMETERIZED_STATEMENTS,
     BoundBytes,
@@ -24,6 +24,7 @@ from aurora_mysql.sql.result import Value
 _NUMBER = re.compile(r"(?!-[0.]*$)-?(?:0|[1-9][0-9]{0,34})(\.[0-9]{1,30})?")
 _BY = re.compile(r"\bBY\b", re.IGNORECASE)
 _COMPARISONS = frozenset(("=", "<>", "!=", "<", "<=", ">", ">=", "<=>"))
+_AFTER_ITEMS = word_set(") FROM WHERE GROUP HAVING ORDER LIMIT UNION EXCEPT INTERSECT") | {""}
 #: Longer strings are never numbers, and are not worth a copy for the mark.
 _MAX_MARKED_CHARS = 256
 #: Longer bytes don't go through the text cache, which would convert them on the event loop.
@@ -128,7 +129,7 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
     remaining = enumerate(values)
     tokens, literals = list(statement.tokens), {}
     numeric, positional = set(), _find_possible_positions(statement)
-    created = {item.start: has_alias for item, has_alias in list_created_items(statement) if len(item) == 1}
+    created = {item.start: has_alias for item, has_alias in _list_created_items(statement) if len(item) == 1}
     if created and {"KEY", "INDEX", "UNIQUE"} & set(map(str.upper, statement.tokens)):
         created = {}  # A parameter's own string type is too long for an index.
     for index, (kind, value) in statement.literals.items():
@@ -136,10 +137,10 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
             literals[index] = (kind, value)
             continue
         number, value = next(remaining)
-        if isinstance(value, str | float) and is_limit_argument(tokens, index):
+        if isinstance(value, str | float) and _is_limit_argument(tokens, index):
             numeric.add(number)
             value = _row_count(value)
-        elif isinstance(value, int) and value < 0 and is_limit_argument(tokens, index):
+        elif isinstance(value, int) and value < 0 and _is_limit_argument(tokens, index):
             raise mysql_error(ER.DATA_OUT_OF_RANGE, "unsigned integer", "EXECUTE")
         elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
             value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL types this parameter as DATETIME(6).
@@ -163,6 +164,29 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
     bound = Statement(text, tokens, literals, statement.type, bound_positions=positions, hints=statement.hints)
     bound.numeric_placeholders, bound.written = frozenset(numeric), statement.written
     return bound
+
+
+def _list_created_items(statement: Statement) -> list[tuple[range, bool]]:
+    """Return the indexes of the expression of each item of CREATE TABLE ... SELECT, and whether it has an alias."""
+    if statement.type != "CREATE" or "TABLE" not in map(str.upper, statement.tokens[1:3]):
+        return []
+    words, items = [*map(str.upper, statement.tokens), ""], []
+    #: For each open parenthesis, the start of its current item, or 0 outside a select list.
+    starts = [0]
+    for index, word in enumerate(words):
+        start = starts[-1]
+        if word == "SELECT" or (index == start and word in SELECT_MODIFIERS):
+            starts[-1] = index + 1
+        elif start and (word == "," or word in _AFTER_ITEMS):
+            is_bare_alias = index - start == 2 and words[start] not in ("-", "+", "~", "!", "NOT", "BINARY")
+            end = index - (2 if words[index - 2] == "AS" else is_bare_alias)
+            items.append((range(start, end), end < index))
+            starts[-1] = index + 1 if word == "," else 0
+        if word == "(":
+            starts.append(0)
+        elif word == ")" and len(starts) > 1:
+            starts.pop()
+    return items
 
 
 def _choose_column_type(value: Value) -> ColumnType | None:
@@ -194,7 +218,7 @@ def _find_possible_positions(statement: Statement) -> set[int]:
     return found
 
 
-def is_limit_argument(tokens: Sequence[str], index: int) -> bool:
+def _is_limit_argument(tokens: Sequence[str], index: int) -> bool:
     """Return True if the token at `index` is an argument of LIMIT or OFFSET."""
     before = index - 3 if tokens[index - 1] == "," else index - 1
     return tokens[before].upper() in ("LIMIT", "OFFSET")

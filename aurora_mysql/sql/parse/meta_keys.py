@@ -44,15 +44,13 @@ class MetaKey(Generic[_Value]):
         return value
 
     def set(self, node: exp.Expr, value: _Value) -> None:
-        node.meta[self.name] = value
+        if node._meta is None:
+            node._meta = {}
+        node._meta[self.name] = value
 
     def pop(self, node: exp.Expr) -> _Value | None:
-        value: _Value | None = node.meta.pop(self.name, None)
+        value: _Value | None = (node._meta or {}).pop(self.name, None)
         return value
-
-
-def copy_meta(source: exp.Expr, target: exp.Expr) -> None:
-    target.meta.update(source.meta)
 
 
 #: A literal has the index of the parameter that holds its value.

@@ -77,7 +77,7 @@ def _split_and_rewrite(sql: str, mode: SqlMode, version: EngineVersion) -> list[
             statement.tokens[:] = ["FLOAT" if p.upper() == "REAL" else p for p in statement.tokens]
     if SqlMode.HIGH_NOT_PRECEDENCE in mode:
         for statement in statements:
-            _rewrite_not(statement)
+            _rewrite_not(statement.tokens)
     return statements
 
 
@@ -134,18 +134,11 @@ def _rewrite_pipes(statement: Statement, mode: SqlMode) -> Statement:
     if statement.type not in PARAMETERIZED_STATEMENTS:  # its parser reads the text, not the tokens
         backslash = SqlMode.NO_BACKSLASH_ESCAPES not in mode or not is_parsed_in_mode(statement)
         return split(pipes_to_concat(statement.text, backslash_escapes=backslash), backslash=backslash)[0]
-    statement.tokens[:] = [
-        CONCATENATION if token == "||" and index not in statement.literals else token
-        for index, token in enumerate(tokens)
-    ]
+    tokens[:] = [CONCATENATION if token == "||" else token for token in tokens]
     return statement
 
 
-def _rewrite_not(statement: Statement) -> None:
-    tokens = statement.tokens
+def _rewrite_not(tokens: list[str]) -> None:
     for index, token in enumerate(tokens):
-        if token.upper() != "NOT" or index in statement.literals:
-            continue
-        before = tokens[index - 1].upper() if index else ""
-        if index == 0 or (before in _BEFORE_OPERAND and index - 1 not in statement.literals):
+        if token.upper() == "NOT" and (index == 0 or tokens[index - 1].upper() in _BEFORE_OPERAND):
             tokens[index] = "!"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from sqlglot import exp
 
+_CLAUSES = ("alias", "order", "limit", "offset")
+
 
 def row_items(node: exp.Expression) -> list[exp.Expression] | None:
     """Return the items of a row constructor, or None for a scalar."""
@@ -14,11 +16,7 @@ def row_items(node: exp.Expression) -> list[exp.Expression] | None:
 
 def unwrap(node: exp.Expression) -> exp.Expression:
     """Strip the parentheses that have no alias, ORDER BY or LIMIT."""
-    while (
-        isinstance(node, exp.Subquery | exp.Paren)
-        and not node.args.get("alias")
-        and not any(node.args.get(k) for k in ("order", "limit", "offset"))
-    ):
+    while isinstance(node, exp.Subquery | exp.Paren) and not any(map(node.args.get, _CLAUSES)):
         node = node.this
     return node
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import eq
 from typing import NamedTuple
 
 from aurora_mysql.core._native import split_literals
@@ -38,7 +39,7 @@ def cut_any_length(sql: str) -> Cut | None:
 
 def same_values(some: Sequence[Value], others: Sequence[Value]) -> bool:
     """Return True if the values are pairwise identical, including their types, signs and scales."""
-    return len(some) == len(others) and all(literal_key(a) == literal_key(b) for a, b in zip(some, others, strict=True))
+    return len(some) == len(others) and all(map(eq, map(literal_key, some), map(literal_key, others)))
 
 
 def has_same_literals(found: Sequence[Value], lifted: Sequence[Value]) -> bool:

@@ -24,7 +24,9 @@ def list_nodes(root: exp.Expression) -> list[exp.Expression]:
                 if isinstance(value, node_type):
                     nodes.append(value)
                 elif type(value) is list:
-                    nodes += [item for item in value if isinstance(item, node_type)]
+                    for item in value:
+                        if isinstance(item, node_type):
+                            nodes.append(item)
     return nodes
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -20,7 +21,10 @@ STRING, INTEGER, NUMBER, BYTES, QUOTED, VARIABLE, PARAMETER, END = "'", "1", "1.
 _PLACEHOLDERS = {"?": PARAMETER, "?s": STRING, "?*s": STRING, "?i": INTEGER, "?I": INTEGER}
 #: Looking up the most frequent tokens is faster than classifying them.
 _KNOWN_SYMBOLS = _PLACEHOLDERS | {token: token for token in (*RESERVED, *"(),.=<>+-*/")}
+_BY_FIRST_CHARACTER = {"`": QUOTED, "?": NUMBER, "'": STRING, '"': STRING}
 _MAX_WORD_LENGTH = 64
+#: This matches any identifier or keyword, quoted or not.
+is_word = re.compile(r"[A-Za-z`_$]|[^\x00-\x7f]").match
 #: The meta key for the offset in the text of a name, call, star or introducer. sqlglot's parser uses the same key.
 OFFSET = MetaKey[int]("start")
 #: The meta key that is true for a hexadecimal literal that stands for `BoundBytes`.
@@ -36,27 +40,22 @@ class UnexpectedTokenError(Exception):
         self.position = position
 
 
-def _classify(token: str) -> str:
-    first = token[0]
-    if first == "`":
-        return QUOTED
-    if first.isalpha():
-        return BYTES if token[1:2] == "'" else token[:_MAX_WORD_LENGTH].upper()
-    if first == "?":
-        return NUMBER
-    if first in "'\"":
-        return STRING
-    if first.isdigit() or (first in ".-" and token[1:2].isdigit()):
-        return BYTES if token[1:2] in ("x", "b") else INTEGER if token[:_MAX_WORD_LENGTH].isdigit() else NUMBER
-    if first == "@":
-        return "@" if token[-1] in "@." else VARIABLE
-    return token[:_MAX_WORD_LENGTH]
-
-
-def is_word(symbol: str) -> bool:
-    """Return True for any identifier or keyword, quoted or not."""
-    first = symbol[:1]
-    return first.isalpha() or first in ("`", "_", "$") or first > "\x7f"
+def _list_symbols(tokens: Sequence[str]) -> list[str]:
+    symbols = []
+    for token in tokens:
+        first = token[0]
+        if token in _KNOWN_SYMBOLS:
+            symbol = _KNOWN_SYMBOLS[token]
+        elif first.isalpha():
+            symbol = BYTES if token[1:2] == "'" else token[:_MAX_WORD_LENGTH].upper()
+        elif first.isdigit() or (first in ".-" and token[1:2].isdigit()):
+            symbol = BYTES if token[1:2] in ("x", "b") else INTEGER if token[:_MAX_WORD_LENGTH].isdigit() else NUMBER
+        elif first == "@":
+            symbol = "@" if token[-1] in "@." else VARIABLE
+        else:
+            symbol = _BY_FIRST_CHARACTER.get(first) or token[:_MAX_WORD_LENGTH]
+        symbols.append(symbol)
+    return symbols
 
 
 def make_identifier(token: str) -> Node:
@@ -100,8 +99,7 @@ class GrammarCursor:
     ) -> None:
         self.rules = rules
         self.tokens, self.literals, self.is_stored = tokens, literals, is_stored
-        self.symbols = [_KNOWN_SYMBOLS.get(token) or _classify(token) for token in tokens]
-        self.symbols += [END] * 4
+        self.symbols = _list_symbols(tokens) + [END] * 4
         self.position, self.symbol = 0, self.symbols[0]
         #: The parameters whose values shape the tree, such as a type's length or an alias.
         self.pinned: set[int] = set()
@@ -150,7 +148,8 @@ class GrammarCursor:
         """Consume `first` if it is next and return True. The symbols in `rest` are then required to follow."""
         if self.symbol != first:
             return False
-        self.advance()
+        self.position += 1
+        self.symbol = self.symbols[self.position]
         if rest:
             self.expect(*rest)
         return True
@@ -167,7 +166,8 @@ class GrammarCursor:
         for symbol in symbols:
             if self.symbol != symbol:
                 raise UnexpectedTokenError(self.position)
-            self.advance()
+            self.position += 1
+            self.symbol = self.symbols[self.position]
 
     def expect_any(self, symbols: Container[str]) -> str:
         """Consume one of `symbols` and return it."""
@@ -182,7 +182,8 @@ class GrammarCursor:
         """Consume one or more comma-separated items."""
         items = [item(self)]
         while self.symbol == ",":
-            self.advance()
+            self.position += 1
+            self.symbol = self.symbols[self.position]
             items.append(item(self))
         return items
 
@@ -195,11 +196,16 @@ class GrammarCursor:
 
     @property
     def is_name(self) -> bool:
-        return self.symbol not in RESERVED and is_word(self.symbol)
+        return self.symbol not in RESERVED and is_word(self.symbol) is not None
 
-    def name(self) -> Node:
-        self.require(self.is_name)
-        return self.locate(make_identifier(self.advance()))
+    def name(self, keywords: Container[str] = ()) -> Node:
+        """Consume a name. It may be a reserved word only if that is one of `keywords`."""
+        if not is_word(self.symbol) or (self.symbol in RESERVED and self.symbol not in keywords):
+            raise UnexpectedTokenError(self.position)
+        node = make_identifier(self.tokens[self.position])
+        self.position += 1
+        self.symbol = self.symbols[self.position]
+        return self.locate(node) if self.offsets else node
 
     def dotted_name(self, max_parts: int = 3) -> list[Node]:
         """Consume a name of up to `max_parts` parts, stopping before ``.*``. No word is reserved next to a dot."""
@@ -207,18 +213,17 @@ class GrammarCursor:
         while True:
             if self.symbol in RESERVED and self.peek() == ".":
                 parts.append(self.locate(exp.Identifier(this=self.advance(), quoted=True)))
-            elif is_word(self.symbol) and (parts or self.symbol not in RESERVED):
-                parts.append(self.locate(make_identifier(self.advance())))
             else:
-                raise UnexpectedTokenError(self.position)
-            if self.symbol != "." or len(parts) == max_parts or self.peek() == "*":
+                parts.append(self.name(RESERVED if parts else ()))
+            if self.symbol != "." or len(parts) == max_parts or self.symbols[self.position + 1] == "*":
                 return parts
             self.advance()
 
     def literal(self, *symbols: str) -> Node:
         """Consume a literal or a placeholder, which must be one of `symbols`."""
         symbol, node = self.symbol, self.literals.get(self.position)
-        self.require(symbol in symbols)
+        if symbol not in symbols:
+            raise UnexpectedTokenError(self.position)
         token = self.advance()
         if node is not None:
             return node

@@ -6,12 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.sql.parse.grammar.cursor import PARAMETER, QUOTED, STRING, GrammarCursor, make_identifier
 from aurora_mysql.sql.parse.grammar.data_types import parse_charset_name
-from aurora_mysql.sql.parse.grammar.operands import (
-    make_call,
-    parse_enclosed_query,
-    parse_operand,
-    parse_parentheses,
-)
+from aurora_mysql.sql.parse.grammar.operands import make_call, parse_enclosed_query, parse_operand, parse_parentheses
 from aurora_mysql.sql.parse.grammar.operators import (
     ARITHMETIC,
     BIT_XOR,

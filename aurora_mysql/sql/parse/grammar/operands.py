@@ -22,7 +22,6 @@ from aurora_mysql.sql.parse.grammar.cursor import (
 )
 from aurora_mysql.sql.parse.grammar.data_types import TYPES
 from aurora_mysql.sql.parse.grammar.operators import ARITHMETIC, LEVELS
-from aurora_mysql.sql.parse.meta_keys import copy_meta
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS, INTERVAL_UNITS, word_set
 from aurora_mysql.sql.parse.trees import Node, make_node
 
@@ -80,7 +79,7 @@ def parse_parentheses(cursor: GrammarCursor) -> Node:
 
 
 def parse_operand(cursor: GrammarCursor) -> Node:
-    symbol, following = cursor.symbol, cursor.peek()
+    symbol, following = cursor.symbol, cursor.symbols[cursor.position + 1]
     if symbol in _LITERALS:
         return _parse_adjacent_literals(cursor) if following == STRING else cursor.literal(symbol)
     if following == "." and is_word(symbol):
@@ -92,11 +91,9 @@ def parse_operand(cursor: GrammarCursor) -> Node:
         return exp.Null() if symbol == "NULL" else exp.Boolean(this=symbol == "TRUE")
     if symbol in (VARIABLE, "@"):
         node = parse_variable(cursor)
-        return (
-            make_node(exp.PropertyEQ, this=node, expression=cursor.rules.expression(cursor))
-            if cursor.accept(":=")
-            else node
-        )
+        if cursor.accept(":="):
+            return make_node(exp.PropertyEQ, this=node, expression=cursor.rules.expression(cursor))
+        return node
     if symbol in ("CASE", "INTERVAL"):
         return _parse_case(cursor) if symbol == "CASE" else parse_interval(cursor)
     if following == "(" or symbol == "MATCH":
@@ -104,10 +101,10 @@ def parse_operand(cursor: GrammarCursor) -> Node:
         return cursor.locate(cursor.rules.call(cursor), start)
     if following in (STRING, BYTES, PARAMETER) and (symbol in _TYPED_LITERALS or symbol[0] == "_"):
         return _parse_prefixed_literal(cursor)
-    cursor.require(cursor.is_name or symbol in BARE_FUNCTIONS)
-    if following == STRING and symbol in TYPES and not (cursor.names and symbol.lower() in cursor.names.variables):
+    is_type = following == STRING and symbol in TYPES and cursor.is_name
+    if is_type and not (cursor.names and symbol.lower() in cursor.names.variables):
         return _parse_column_or_cast(cursor)
-    return make_node(exp.Column, this=cursor.locate(make_identifier(cursor.advance())))
+    return make_node(exp.Column, this=cursor.name(BARE_FUNCTIONS))
 
 
 def _parse_column_or_cast(cursor: GrammarCursor) -> Node:
@@ -173,7 +170,7 @@ def _parse_prefixed_literal(cursor: GrammarCursor) -> Node:
 def parse_string_alias(cursor: GrammarCursor, item: Node) -> Node:
     literal = cursor.pin(cursor.literal(STRING))
     alias = exp.Identifier(this=literal.this, quoted=True)
-    copy_meta(literal, alias)
+    alias.meta.update(literal.meta)
     return make_node(exp.Alias, this=item, alias=alias)
 
 

@@ -41,10 +41,6 @@ _SET_OPERATIONS: dict[str, type[Node]] = {"UNION": exp.Union, "EXCEPT": exp.Exce
 ROLLUP_CALL = MetaKey[int | None]("rollup_call")
 
 
-def _select_all(source: Node) -> Node:
-    return make_node(exp.Select, expressions=[exp.Star()], from_=make_node(exp.From, this=source))
-
-
 def _values_to_select(query: Node) -> Node:
     """Turn VALUES into a SELECT, as set operations and CTEs require. Return any other query unchanged."""
     if isinstance(query, exp.Subquery):
@@ -75,8 +71,9 @@ def parse_query(cursor: GrammarCursor) -> Node:
 
 
 def parse_with_clause(cursor: GrammarCursor) -> Node | None:
-    if not cursor.accept("WITH"):
+    if cursor.symbol != "WITH":
         return None
+    cursor.advance()
     is_recursive = cursor.accept("RECURSIVE")
     return make_node(exp.With, expressions=cursor.comma_list(_parse_cte), recursive=is_recursive)
 
@@ -148,12 +145,13 @@ def parse_row_count(cursor: GrammarCursor) -> Node:
 
 
 def _parse_query_block(cursor: GrammarCursor) -> Node:
+    if cursor.symbol == "SELECT":
+        return attach_hints(cursor, cursor.position, _parse_select(cursor))
     if cursor.symbol == "(":
         return make_node(exp.Subquery, this=parse_enclosed_query(cursor))
     if cursor.accept("TABLE"):
-        return _select_all(parse_table_name(cursor))
-    if not cursor.accept("VALUES"):
-        return attach_hints(cursor, cursor.position, _parse_select(cursor))
+        return make_node(exp.Select, expressions=[exp.Star()], from_=make_node(exp.From, this=parse_table_name(cursor)))
+    cursor.expect("VALUES")
     if cursor.position == 1 and cursor.symbol != "ROW":  # Only a nested VALUES may omit the word.
         cursor.refuse()
     return parse_rows(cursor)
@@ -180,7 +178,8 @@ def _parse_row(cursor: GrammarCursor) -> Node:
 
 def parse_row_value(cursor: GrammarCursor) -> Node:
     """Consume an expression, or DEFAULT as a keyword."""
-    return exp.Var(this="DEFAULT") if cursor.peek() != "(" and cursor.accept("DEFAULT") else parse_expression(cursor)
+    is_default = cursor.symbol == "DEFAULT" and cursor.peek() != "("
+    return exp.Var(this=cursor.advance().upper()) if is_default else parse_expression(cursor)
 
 
 def parse_value(cursor: GrammarCursor) -> Node:
@@ -206,6 +205,8 @@ def _parse_select(cursor: GrammarCursor) -> Node:
         if not is_dual:
             add_joins(cursor, select)
     add_where(cursor, select)
+    if cursor.symbol not in ("GROUP", "HAVING", "WINDOW"):
+        return select
     if cursor.accept("GROUP", "BY"):
         select.args["group"] = _parse_group(cursor)
     if cursor.accept("HAVING"):
@@ -251,13 +252,14 @@ def _parse_named_window(cursor: GrammarCursor) -> Node:
 
 
 def parse_select_item(cursor: GrammarCursor) -> Node:
-    if cursor.peek() == "." and (cursor.peek(2) == "*" or (cursor.peek(3) == "." and cursor.peek(4) == "*")):
+    start = cursor.position
+    ahead = cursor.symbols[start + 1 : start + 5]
+    if ahead[0] == "." and (ahead[1] == "*" or ahead[2:] == [".", "*"]):
         parts = cursor.dotted_name(2)
         cursor.expect(".", "*")
         return make_column([*parts, cursor.locate(exp.Star())])
-    start = cursor.position
     item = parse_expression(cursor)
-    if cursor.symbol != ",":
+    if cursor.symbol not in (",", "FROM"):
         item = _parse_item_alias(cursor, item)
     if cursor.names is not None and not isinstance(item, exp.Alias):
         cursor.names.items.append(range(start, cursor.position))

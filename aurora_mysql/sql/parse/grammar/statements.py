@@ -8,7 +8,7 @@ from typing import NoReturn
 from sqlglot import exp
 
 from aurora_mysql.catalog.name_case import lower_name
-from aurora_mysql.errors import MySQLError, unsupported
+from aurora_mysql.errors import unsupported
 from aurora_mysql.sql.parse.grammar.calls import parse_call
 from aurora_mysql.sql.parse.grammar.cursor import (
     END,
@@ -261,7 +261,7 @@ def _check(text: str, rule: Callable[[GrammarCursor], object]) -> None:
     statements = split(text, starts=starts)
     index = _find_bad_token(statements[0].tokens if statements else (), rule)
     if index is not None:
-        raise _error(text, starts, index)
+        raise syntax_error(text, starts[index] if index < len(starts) else len(text))
 
 
 def check_parameters(statement: Statement) -> None:
@@ -269,8 +269,4 @@ def check_parameters(statement: Statement) -> None:
     if statement.param_count:
         starts: list[int] = []
         tokens = split(statement.text, starts=starts)[0].tokens
-        raise _error(statement.text, starts, tokens.index("?") if "?" in tokens else 0)
-
-
-def _error(text: str, starts: Sequence[int], index: int) -> MySQLError:
-    return syntax_error(text, starts[index] if index < len(starts) else len(text))
+        raise syntax_error(statement.text, starts[tokens.index("?") if "?" in tokens else 0])

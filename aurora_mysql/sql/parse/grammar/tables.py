@@ -1,12 +1,12 @@
-"""Parse table references and joins."""
+"""Parse table references, joins and JSON_TABLE."""
 
 from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, make_identifier
+from aurora_mysql.sql.parse.grammar.cursor import INTEGER, STRING, GrammarCursor, is_word
+from aurora_mysql.sql.parse.grammar.data_types import accept_charset, parse_charset_name, parse_column_type
 from aurora_mysql.sql.parse.grammar.expressions import parse_expression
-from aurora_mysql.sql.parse.grammar.json_table import parse_json_table
 from aurora_mysql.sql.parse.grammar.operands import make_column, starts_query
 from aurora_mysql.sql.parse.joins import is_comma
 from aurora_mysql.sql.parse.tokens.keywords import word_set
@@ -107,7 +107,7 @@ def _parse_table_or_query(cursor: GrammarCursor) -> tuple[Node, bool]:
         table = make_node(exp.Subquery, this=table) if isinstance(table, exp.Values) else table
         return make_node(exp.Lateral, this=table, alias=alias), is_query
     if cursor.symbol == "JSON_TABLE" and cursor.peek() == "(":
-        table = make_node(exp.Table, this=parse_json_table(cursor))
+        table = make_node(exp.Table, this=_parse_json_table(cursor))
         add_alias(cursor, table)
         return table, False
     table = parse_table_name(cursor)
@@ -144,9 +144,56 @@ def _parse_index_hint(cursor: GrammarCursor, hint: str) -> Node:
     if target in ("ORDER", "GROUP"):
         cursor.expect("BY")
         target = f"{target} BY"
-    names = cursor.enclosed_list(_parse_index_name, allow_empty=hint == "USE")
+    names = cursor.enclosed_list(lambda _: cursor.name(("PRIMARY",)), allow_empty=hint == "USE")
     return make_node(exp.IndexTableHint, this=hint, target=target, expressions=names)
 
 
-def _parse_index_name(cursor: GrammarCursor) -> Node:
-    return make_identifier(cursor.advance()) if cursor.symbol == "PRIMARY" else cursor.name()
+def _parse_json_table(cursor: GrammarCursor) -> Node:
+    """Consume ``JSON_TABLE(document, path COLUMNS (...))``."""
+    cursor.expect("JSON_TABLE", "(")
+    document = parse_expression(cursor)
+    cursor.expect(",")
+    node = make_node(exp.JSONTable, this=document, path=_parse_json_text(cursor), schema=_parse_json_columns(cursor))
+    cursor.expect(")")
+    return node
+
+
+def _parse_json_text(cursor: GrammarCursor) -> Node:
+    """Consume a path or a default. The statement's text is already decoded, so an introducer of UTF-8 has no effect."""
+    if cursor.peek() == STRING and cursor.symbol.upper() in ("_UTF8", "_UTF8MB3", "_UTF8MB4"):
+        cursor.advance()
+    return cursor.literal(STRING)
+
+
+def _parse_json_columns(cursor: GrammarCursor) -> Node:
+    cursor.expect("COLUMNS")
+    return make_node(exp.JSONSchema, expressions=cursor.enclosed_list(_parse_json_column))
+
+
+def _parse_json_column(cursor: GrammarCursor) -> Node:
+    if cursor.peek() in ("PATH", STRING) and cursor.accept("NESTED"):
+        cursor.accept("PATH")
+        return make_node(exp.JSONColumnDef, path=_parse_json_text(cursor), nested_schema=_parse_json_columns(cursor))
+    name = cursor.name()
+    if cursor.accept("FOR", "ORDINALITY"):
+        return make_node(exp.JSONColumnDef, this=name, ordinality=True)
+    column = make_node(exp.JSONColumnDef, this=name, kind=parse_column_type(cursor))
+    if charset := accept_charset(cursor):
+        column.args["charset"] = charset.name
+    if cursor.accept("COLLATE"):
+        column.args["collation"] = parse_charset_name(cursor).name
+    while cursor.symbol not in ("EXISTS", "PATH"):  # Other attributes of the type, such as ZEROFILL.
+        if cursor.symbol == "(":
+            cursor.enclosed_list(lambda _: cursor.expect(INTEGER))
+        else:
+            cursor.require(is_word(cursor.symbol))
+            cursor.advance()
+        cursor.refuse()
+    column.args["exists"] = cursor.accept("EXISTS")
+    cursor.expect("PATH")
+    column.args["path"] = _parse_json_text(cursor)
+    while word := cursor.accept_any(("DEFAULT", "NULL", "ERROR")):
+        action = _parse_json_text(cursor) if word == "DEFAULT" else exp.Var(this=word)
+        cursor.expect("ON")
+        column.args["on_" + cursor.expect_any(("EMPTY", "ERROR")).lower()] = action
+    return column

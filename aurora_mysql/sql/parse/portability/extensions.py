@@ -5,8 +5,10 @@ Each warning has the number of MySQL's error. docs/reference/mysql.md lists the 
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from aurora_mysql.errors import ER
-from aurora_mysql.sql.parse.portability.window import FormWarning, Rule, TokenWindow
+from aurora_mysql.sql.parse.portability.window import Form, FormWarning, TokenWindow
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED_BY_MYSQL
 
 _CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
@@ -20,189 +22,135 @@ def extension(errno: int, form: str) -> FormWarning:
     return errno, f"{form} is an extension that MySQL 8.0 rejects."
 
 
-def _is_cast_target(tokens: TokenWindow) -> bool:
-    return (tokens.call, tokens[-1]) in (("CAST", "AS"), ("CONVERT", ","))
+def _rejected(words: str, form: str, matches: Callable[[TokenWindow], bool], errno: int = ER.PARSE_ERROR) -> Form:
+    return Form(words, extension(errno, form), matches)
 
 
-def _cast_type(tokens: TokenWindow) -> FormWarning | None:
-    return extension(ER.PARSE_ERROR, f"A cast to {tokens[0]}") if _is_cast_target(tokens) else None
+def _is_cast_target(at: TokenWindow) -> bool:
+    return (at.call, at[-1]) in (("CAST", "AS"), ("CONVERT", ","))
 
 
-def _float_digits(tokens: TokenWindow) -> FormWarning | None:
-    if tokens[1] != "(":
-        return None
-    if _is_cast_target(tokens):
-        return extension(ER.PARSE_ERROR, "A cast to DOUBLE(M,D)") if tokens[0] == "DOUBLE" else None
-    has_scale = tokens.defines_table and tokens[3] == "," and tokens[4].isdecimal()
-    return extension(ER.TOO_BIG_SCALE, "A scale above 30") if has_scale and float(tokens[4]) > 30 else None
+def _is_in_window_call(at: TokenWindow) -> bool:
+    return at[-1] == "(" and at.call in ("COUNT", "SUM", "AVG") and at[at.after_parentheses(-1)] == "OVER"
 
 
-def _decimal_digits(tokens: TokenWindow) -> FormWarning | None:
-    is_zero = tokens.defines_table and (tokens[1], tokens[2], tokens[3]) == ("(", "0", ",")
-    return extension(ER.M_BIGGER_THAN_D, "A scale with a precision of 0") if is_zero and tokens[4].strip("0") else None
+def _sorts_window_by_number(at: TokenWindow) -> bool:
+    return at.call == "OVER" and at[1].isdigit() and at[2] in (")", ",", "ASC", "DESC", "ORDER")
 
 
-def _distinct(tokens: TokenWindow) -> FormWarning | None:
-    if tokens[-1] != "(":
-        return None
-    if tokens.call == "JSON_ARRAYAGG":
-        return extension(ER.PARSE_ERROR, "DISTINCT in JSON_ARRAYAGG")
-    is_window = tokens.call in ("COUNT", "SUM", "AVG") and tokens[tokens.after_parentheses(-1)] == "OVER"
-    return extension(ER.NOT_SUPPORTED_YET, "DISTINCT in a window function") if is_window else None
-
-
-def _window_position(tokens: TokenWindow) -> FormWarning | None:
-    is_position = tokens.call == "OVER" and tokens[1].isdigit() and tokens[2] in (")", ",", "ASC", "DESC", "ORDER")
-    return (
-        extension(ER.WINDOW_ILLEGAL_ORDER_BY, "A number in a window's ORDER BY or PARTITION BY")
-        if is_position
-        else None
-    )
-
-
-def _is_count(tokens: TokenWindow, offset: int) -> bool:
+def _is_count(at: TokenWindow, offset: int) -> bool:
     """Return True if the argument at `offset` is a literal or a variable, as MySQL requires of a number of rows."""
-    return (tokens[offset].isdigit() or tokens[offset].startswith("@")) and tokens[offset + 1] in (",", ")")
+    return (at[offset].isdigit() or at[offset].startswith("@")) and at[offset + 1] in (",", ")")
 
 
-def _ntile(tokens: TokenWindow) -> FormWarning | None:
-    return (
-        extension(ER.PARSE_ERROR, "An expression in NTILE") if tokens[1] == "(" and not _is_count(tokens, 2) else None
-    )
-
-
-def _lag(tokens: TokenWindow) -> FormWarning | None:
+def _has_computed_offset(at: TokenWindow) -> bool:
     depth = 0
-    for offset in range(1, tokens.after_parentheses(1)):
-        depth += (tokens[offset] == "(") - (tokens[offset] == ")")
-        if depth == 1 and tokens[offset] == ",":
-            return (
-                None
-                if _is_count(tokens, offset + 1)
-                else extension(ER.PARSE_ERROR, f"An expression as {tokens[0]}'s offset")
-            )
-    return None
+    for offset in range(1, at.after_parentheses(1)):
+        depth += (at[offset] == "(") - (at[offset] == ")")
+        if depth == 1 and at[offset] == ",":
+            return not _is_count(at, offset + 1)
+    return False
 
 
-def _arrow(tokens: TokenWindow) -> FormWarning | None:
-    return extension(ER.PARSE_ERROR, f"{tokens[0]} after an expression") if tokens[-1][:1] in "'\")@" else None
+def _names_column_badly(at: TokenWindow) -> bool:
+    """Recognize an invalid name in the select list that names the columns of a table or view."""
+    if at.type not in ("CREATE", "ALTER") or at.calls or not (at[1] == "``" or at[1].endswith(" `")):
+        return False
+    return {"FROM", "UNION", "EXCEPT", "INTERSECT"}.isdisjoint(at.words[: at.index])
 
 
-def _is_new_column(tokens: TokenWindow) -> bool:
-    """Return True if the position is in the select list that names the columns of a table or view."""
-    is_outermost = tokens.type in ("CREATE", "ALTER") and not tokens.calls
-    return is_outermost and {"FROM", "UNION", "EXCEPT", "INTERSECT"}.isdisjoint(tokens.words[: tokens.index])
-
-
-def _alias(tokens: TokenWindow) -> FormWarning | None:
-    if (tokens[1] == "``" or tokens[1].endswith(" `")) and _is_new_column(tokens):
-        return extension(ER.WRONG_COLUMN_NAME, "A column name that is empty or ends in a space")
-    is_reserved = tokens[1] in RESERVED_BY_MYSQL and tokens[2] in (",", "FROM", "")
-    return extension(ER.PARSE_ERROR, f"The name {tokens[1]} without quotes") if is_reserved else None
-
-
-def _reads_target(tokens: TokenWindow) -> FormWarning | None:
+def _reads_target(at: TokenWindow) -> bool:
     """Recognize a subquery in an INSERT's values that reads the target table under its own name."""
-    if tokens.type not in ("INSERT", "REPLACE") or not tokens.in_values or {"FROM", "JOIN"} & set(tokens.calls[-8:]):
-        return None
-    target = next(word for word in tokens.words[1:] if word not in _BEFORE_TARGET)
-    is_target = tokens[1].strip("`") == target.strip("`") and tokens[2] in _AFTER_TABLE
-    return extension(ER.UPDATE_TABLE_USED, "A subquery on the target of an INSERT") if is_target else None
+    if at.type not in ("INSERT", "REPLACE") or not at.in_values or {"FROM", "JOIN"} & set(at.calls[-8:]):
+        return False
+    target = next(word for word in at.words[1:] if word not in _BEFORE_TARGET)
+    return at[1].strip("`") == target.strip("`") and at[2] in _AFTER_TABLE
 
 
-def _into(tokens: TokenWindow) -> FormWarning | None:
-    is_nested = any(call not in ("", "(", "UNION", "ALL", "DISTINCT") for call in tokens.calls)
-    following = (word for word in tokens.words[tokens.index :] if word in ("UNION", "SELECT"))
-    is_misplaced = tokens[1].startswith("@") and (is_nested or next(following, "") == "UNION")
-    return extension(ER.MISPLACED_INTO, "INTO in a subquery or before UNION") if is_misplaced else None
+def _is_misplaced_into(at: TokenWindow) -> bool:
+    if not at[1].startswith("@"):
+        return False
+    is_nested = any(call not in ("", "(", "UNION", "ALL", "DISTINCT") for call in at.calls)
+    following = (word for word in at.words[at.index :] if word in ("UNION", "SELECT"))
+    return is_nested or next(following, "") == "UNION"
 
 
-def _json_action(tokens: TokenWindow) -> FormWarning | None:
+def _is_misplaced_action(at: TokenWindow) -> bool:
     """Recognize a clause of JSON_VALUE after ON ERROR, and a second ON EMPTY."""
-    if tokens.call != "JSON_VALUE" or tokens[-1] != "ON" or tokens[1] == ")":
-        return None
-    is_misplaced = tokens[0] == "ERROR" or tokens[4 if tokens[1] == "DEFAULT" else 3] == "EMPTY"
-    return extension(ER.PARSE_ERROR, "A repeated or misplaced clause of JSON_VALUE") if is_misplaced else None
+    is_followed = at.call == "JSON_VALUE" and at[-1] == "ON" and at[1] != ")"
+    return is_followed and (at[0] == "ERROR" or at[4 if at[1] == "DEFAULT" else 3] == "EMPTY")
 
 
-def _index_name(tokens: TokenWindow) -> FormWarning | None:
-    is_empty = tokens.defines_table and tokens[1] == "``" and tokens[-1] not in ("PRIMARY", "FOREIGN")
-    return extension(ER.WRONG_NAME_FOR_INDEX, "An empty index name") if is_empty else None
+def _has_large_scale(at: TokenWindow) -> bool:
+    return at[1] == "(" and not _is_cast_target(at) and at[3] == "," and at[4].isdecimal() and float(at[4]) > 30
 
 
-def _table_name(tokens: TokenWindow) -> FormWarning | None:
-    is_reserved = tokens.defines_table and tokens[1] in RESERVED_BY_MYSQL and tokens[2] == "("
-    return extension(ER.PARSE_ERROR, f"The name {tokens[1]} without quotes") if is_reserved else None
+def _has_only_scale(at: TokenWindow) -> bool:
+    return at.precedes("(", "0", ",") and at[4].strip("0") != ""
 
 
-def _row_length(tokens: TokenWindow) -> FormWarning | None:
-    length = tokens[2 if tokens[1] == "=" else 1]
-    is_too_large = tokens.defines_table and not tokens.calls and length.isdecimal() and int(length) >= 2**32
-    return extension(ER.PARSE_ERROR, "An AVG_ROW_LENGTH of 4 GiB or more") if is_too_large else None
+def _has_unusual_width(at: TokenWindow) -> bool:
+    return at[1] == "(" and at[2].isdigit() and at[2] != "4"
 
 
-def _has_both_defaults(tokens: TokenWindow) -> bool:
-    if tokens[1] == "(":
-        end = tokens.after_parentheses(1)
-        return tokens[end] == "DEFAULT" and tokens[end + 1] not in ("(", "NULL")
-    return tokens[1] != "NULL" and (tokens[2], tokens[3]) == ("DEFAULT", "(")
+def _has_empty_name(at: TokenWindow) -> bool:
+    return at[1] == "``" and at[-1] not in ("PRIMARY", "FOREIGN")
 
 
-def _default(tokens: TokenWindow) -> FormWarning | None:
-    if tokens.call == "JSON_VALUE":
-        return extension(ER.PARSE_ERROR, "DEFAULT NULL in JSON_VALUE") if tokens[1] == "NULL" else None
-    if tokens.defines_table and _has_both_defaults(tokens):
-        return extension(ER.INVALID_DEFAULT, "A literal default beside a default expression")
-    if tokens.defines_table and tokens[1] in ("DATE", "TIME", "TIMESTAMP") and tokens[2].startswith("'"):
-        return extension(ER.INVALID_DEFAULT, f"A {tokens[1]} literal without parentheses as a default")
-    is_call = tokens.defines_table and tokens[1].isidentifier() and tokens[2] == "("
-    is_standard = tokens[1] in _CURRENT_TIME
-    return (
-        extension(ER.PARSE_ERROR, "A default expression without parentheses") if is_call and not is_standard else None
-    )
+def _has_large_length(at: TokenWindow) -> bool:
+    length = at[2 if at[1] == "=" else 1]
+    return not at.calls and length.isdecimal() and int(length) >= 2**32
 
 
-def _year_width(tokens: TokenWindow) -> FormWarning | None:
-    has_width = tokens.defines_table and tokens[1] == "(" and tokens[2].isdigit() and tokens[2] != "4"
-    return extension(ER.INVALID_YEAR_COLUMN_LENGTH, "A YEAR with a width other than 4") if has_width else None
+def _has_both_defaults(at: TokenWindow) -> bool:
+    if at.call == "JSON_VALUE":
+        return False
+    if at[1] == "(":
+        end = at.after_parentheses(1)
+        return at[end] == "DEFAULT" and at[end + 1] not in ("(", "NULL")
+    return at[1] != "NULL" and (at[2], at[3]) == ("DEFAULT", "(")
 
 
-def _clock_digits(tokens: TokenWindow) -> FormWarning | None:
-    return extension(ER.PARSE_ERROR, "A negative precision") if (tokens[1], tokens[2]) == ("(", "-") else None
+def _is_typed_default(at: TokenWindow) -> bool:
+    return at.call != "JSON_VALUE" and at[1] in ("DATE", "TIME", "TIMESTAMP") and at[2].startswith("'")
 
 
-def _persistent(tokens: TokenWindow) -> FormWarning | None:
-    return extension(ER.PARSE_ERROR, "PERSISTENT for STORED") if tokens.defines_table and tokens[-1] == ")" else None
+def _is_called_default(at: TokenWindow) -> bool:
+    return at.call != "JSON_VALUE" and at[1].isidentifier() and at[2] == "(" and at[1] not in _CURRENT_TIME
 
 
-def _table_type(tokens: TokenWindow) -> FormWarning | None:
-    is_option = tokens.defines_table and not tokens.calls and tokens[1] == "="
-    return extension(ER.PARSE_ERROR, "TYPE for ENGINE") if is_option else None
-
-
-RULES: dict[str, Rule] = {
-    **dict.fromkeys(("INT", "INTEGER", "VARCHAR"), _cast_type),
-    "DOUBLE": _float_digits,
-    "FLOAT": _float_digits,
-    "DECIMAL": _decimal_digits,
-    "DISTINCT": _distinct,
-    "BY": _window_position,
-    "NTILE": _ntile,
-    "LAG": _lag,
-    "LEAD": _lag,
-    "->": _arrow,
-    "->>": _arrow,
-    "AS": _alias,
-    "FROM": _reads_target,
-    "JOIN": _reads_target,
-    "INTO": _into,
-    "DEFAULT": _default,
-    **dict.fromkeys(("EMPTY", "ERROR"), _json_action),
-    **dict.fromkeys(("KEY", "INDEX"), _index_name),
-    "TABLE": _table_name,
-    "AVG_ROW_LENGTH": _row_length,
-    "PERSISTENT": _persistent,
-    "TYPE": _table_type,
-    "YEAR": _year_width,
-    **dict.fromkeys(("NOW", "SYSDATE", "CURTIME"), _clock_digits),
-}
+FORMS = (
+    _rejected("INT INTEGER VARCHAR", "A cast to {0}", _is_cast_target),
+    _rejected("DOUBLE", "A cast to DOUBLE(M,D)", lambda at: at[1] == "(" and _is_cast_target(at)),
+    _rejected("DISTINCT", "DISTINCT in JSON_ARRAYAGG", lambda at: at[-1] == "(" and at.call == "JSON_ARRAYAGG"),
+    _rejected("DISTINCT", "DISTINCT in a window function", _is_in_window_call, ER.NOT_SUPPORTED_YET),
+    _rejected(
+        "BY", "A number in a window's ORDER BY or PARTITION BY", _sorts_window_by_number, ER.WINDOW_ILLEGAL_ORDER_BY
+    ),
+    _rejected("NTILE", "An expression in NTILE", lambda at: at[1] == "(" and not _is_count(at, 2)),
+    _rejected("LAG LEAD", "An expression as {0}'s offset", _has_computed_offset),
+    _rejected("-> ->>", "{0} after an expression", lambda at: at[-1][:1] in "'\")@"),
+    _rejected("AS", "A column name that is empty or ends in a space", _names_column_badly, ER.WRONG_COLUMN_NAME),
+    _rejected(
+        "AS", "The name {1} without quotes", lambda at: at[1] in RESERVED_BY_MYSQL and at[2] in (",", "FROM", "")
+    ),
+    _rejected("FROM JOIN", "A subquery on the target of an INSERT", _reads_target, ER.UPDATE_TABLE_USED),
+    _rejected("INTO", "INTO in a subquery or before UNION", _is_misplaced_into, ER.MISPLACED_INTO),
+    _rejected("DEFAULT", "DEFAULT NULL in JSON_VALUE", lambda at: at.call == "JSON_VALUE" and at[1] == "NULL"),
+    _rejected("EMPTY ERROR", "A repeated or misplaced clause of JSON_VALUE", _is_misplaced_action),
+    _rejected("NOW SYSDATE CURTIME", "A negative precision", lambda at: at.precedes("(", "-")),
+)
+#: These count only in the definitions of CREATE TABLE and ALTER TABLE.
+TABLE_FORMS = (
+    _rejected("DOUBLE FLOAT", "A scale above 30", _has_large_scale, ER.TOO_BIG_SCALE),
+    _rejected("DECIMAL", "A scale with a precision of 0", _has_only_scale, ER.M_BIGGER_THAN_D),
+    _rejected("YEAR", "A YEAR with a width other than 4", _has_unusual_width, ER.INVALID_YEAR_COLUMN_LENGTH),
+    _rejected("KEY INDEX", "An empty index name", _has_empty_name, ER.WRONG_NAME_FOR_INDEX),
+    _rejected("TABLE", "The name {1} without quotes", lambda at: at[1] in RESERVED_BY_MYSQL and at[2] == "("),
+    _rejected("AVG_ROW_LENGTH", "An AVG_ROW_LENGTH of 4 GiB or more", _has_large_length),
+    _rejected("DEFAULT", "A literal default beside a default expression", _has_both_defaults, ER.INVALID_DEFAULT),
+    _rejected("DEFAULT", "A {1} literal without parentheses as a default", _is_typed_default, ER.INVALID_DEFAULT),
+    _rejected("DEFAULT", "A default expression without parentheses", _is_called_default),
+    _rejected("PERSISTENT", "PERSISTENT for STORED", lambda at: at[-1] == ")"),
+    _rejected("TYPE", "TYPE for ENGINE", lambda at: not at.calls and at[1] == "="),
+)

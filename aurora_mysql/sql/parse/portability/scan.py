@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.errors import ER
 from aurora_mysql.sql.parse.portability import deprecations, extensions
 from aurora_mysql.sql.parse.portability.collations import describe_replacements
-from aurora_mysql.sql.parse.portability.window import FormWarning, TokenWindow
+from aurora_mysql.sql.parse.portability.window import Form, FormWarning, TokenWindow
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, names_program
 
 _SCANNED_TYPES = PARAMETERIZED_STATEMENTS | {"SET", "DO", "CREATE", "ALTER"}
@@ -13,7 +13,21 @@ _SCANNED_TYPES = PARAMETERIZED_STATEMENTS | {"SET", "DO", "CREATE", "ALTER"}
 _MAX_END_TOKENS = 2000
 _MAX_WORD_CHARS = 70
 _MAX_WARNINGS = 256
-_NOTABLE = frozenset((*deprecations.RULES, *extensions.RULES, "(", ")", "SELECT", "DUPLICATE", "SET", "VALUE"))
+
+
+def _index_forms(*forms: Form) -> dict[str, list[Form]]:
+    by_word: dict[str, list[Form]] = {}
+    for form in forms:
+        for word in form.words.split():
+            by_word.setdefault(word, []).append(form)
+    return by_word
+
+
+_FORMS = _index_forms(*deprecations.FORMS, *extensions.FORMS)
+_FORMS_IN_TABLES = _index_forms(
+    *deprecations.FORMS, *deprecations.TABLE_FORMS, *extensions.FORMS, *extensions.TABLE_FORMS
+)
+_NOTABLE = frozenset((*_FORMS_IN_TABLES, "(", ")", "SELECT", "DUPLICATE", "SET", "VALUE"))
 
 
 def find_form_warnings(statement: Statement) -> tuple[FormWarning, ...]:
@@ -32,26 +46,25 @@ def find_form_warnings(statement: Statement) -> tuple[FormWarning, ...]:
         return tuple(warnings[:_MAX_WARNINGS])
     words = [token[:_MAX_WORD_CHARS].upper() for token in tokens]
     window = TokenWindow(words, statement.type, is_ddl and "TABLE" in words[1:3], [])
-    for index in [index for index, word in enumerate(words) if word in _NOTABLE]:
-        word, window.index = words[index], index
-        _track_clause(window, word)
-        # HIGH_NOT_PRECEDENCE has replaced NOT with this token.
-        if word in "()" or window[-1] == "." or (word == "!" and "!" not in statement.text):
+    for index, word in enumerate(words):
+        if word not in _NOTABLE:
             continue
-        for rules in (deprecations.RULES, extensions.RULES):
-            if word in rules and (warning := rules[word](window)) is not None:
-                warnings.append(warning)
+        window.index = index
+        before = words[index - 1] if index else ""
+        if word == "(":
+            window.calls.append(before)
+        elif word == ")":
+            del window.calls[-1:]
+        elif word == "SELECT":
+            window.defines_table = False
+        elif word == "DUPLICATE" and window[1] == "KEY":
+            window.follows_upsert = window.in_values = True
+        elif word in ("VALUES", "VALUE", "SET") and not window.calls:
+            window.in_values = True
+        # HIGH_NOT_PRECEDENCE has replaced NOT with this token.
+        if before == "." or (word == "!" and "!" not in statement.text):
+            continue
+        for _, (errno, message), matches in (_FORMS_IN_TABLES if window.defines_table else _FORMS).get(word, ()):
+            if matches(window):
+                warnings.append((errno, message.format(word, window[1], type=window.type)))
     return tuple(warnings[:_MAX_WARNINGS])
-
-
-def _track_clause(window: TokenWindow, word: str) -> None:
-    if word == "(":
-        window.calls.append(window[-1])
-    elif word == ")":
-        del window.calls[-1:]
-    elif word == "SELECT":
-        window.defines_table = False
-    elif word == "DUPLICATE" and window[1] == "KEY":
-        window.follows_upsert = window.in_values = True
-    elif word in ("VALUES", "VALUE", "SET") and not window.calls:
-        window.in_values = True

@@ -1,12 +1,15 @@
-"""A view of a statement's tokens from one position, for the rules that recognize a form."""
+"""A view of a statement's tokens from one position, and the forms that are recognized there."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
+from typing import NamedTuple
 
 #: A warning's number and message.
 FormWarning = tuple[int, str]
+#: No form looks further ahead than this, which keeps a scan linear.
+_MAX_GROUP_TOKENS = 64
 
 
 @dataclass(slots=True)
@@ -21,7 +24,7 @@ class TokenWindow:
         follows_upsert: the position is after ON DUPLICATE KEY UPDATE.
     """
 
-    words: Sequence[str]
+    words: list[str]
     type: str
     defines_table: bool
     calls: list[str]
@@ -33,6 +36,10 @@ class TokenWindow:
         """Return the token at a distance from the position, or '' beyond the statement."""
         index = self.index + offset
         return self.words[index] if 0 <= index < len(self.words) else ""
+
+    def precedes(self, *words: str) -> bool:
+        """Return True if these tokens follow the one at the position."""
+        return self.words[self.index + 1 : self.index + 1 + len(words)] == list(words)
 
     @property
     def call(self) -> str:
@@ -49,8 +56,12 @@ class TokenWindow:
         return offset
 
 
-#: Rules look no further ahead than this, which keeps a scan linear.
-_MAX_GROUP_TOKENS = 64
+class Form(NamedTuple):
+    """A form starts with one of `words`, at a position that it `matches`.
 
-#: Returns the warning for the form that starts at the window's position, if there is one.
-Rule = Callable[[TokenWindow], FormWarning | None]
+    The message of its warning may have ``{0}`` for that word, ``{1}`` for the next one, and the statement's ``{type}``.
+    """
+
+    words: str
+    warning: FormWarning
+    matches: Callable[[TokenWindow], bool] = lambda _: True

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
+from aurora_mysql.sql.parse.tokens.scanner import find_quote_end
 from aurora_mysql.sql.parse.tokens.version_comments import read_marker
 
 #: Longer text is searched in slices, because a single call on it would keep the event loop waiting for the GIL.
@@ -17,15 +18,6 @@ _START = re.compile(
     |(?:(?:[xXbBnN]|_\w{1,20})(?='))?(?P<quoted>['"`])|(?P<word>[\w$]+)|(?P<symbol>.)""",
     re.VERBOSE | re.DOTALL,
 )
-#: The content of a quoted token, keyed by the quote and by whether a backslash is an escape.
-_CONTENT = {
-    (quote, escapes): re.compile(
-        rf"(?:[^{quote}\\]++|\\.|{quote}{quote})*+" if escapes else rf"(?:[^{quote}]++|{quote * 2})*+",
-        re.DOTALL,
-    )
-    for quote in "'\"`"
-    for escapes in (True, False)
-}
 
 
 def scan_tokens(
@@ -44,7 +36,8 @@ def scan_tokens(
         if kind == "quoted":
             quote = match[kind]
             kind = "name" if quote == "`" or (quote == '"' and ansi_quotes) else "string"
-            end = _find_quote_end(text, end, quote, backslash_escapes and kind == "string")
+            has_escapes = backslash_escapes and kind == "string"
+            end = find_quote_end(text, end - 1, SLICE_CHARS, backslash=has_escapes) or len(text)
         elif kind == "comment":
             is_block = text[start] == "/"
             found = text.find("*/" if is_block else "\n", end)
@@ -52,14 +45,3 @@ def scan_tokens(
         if kind != "space":
             yield kind, start, end
         start = end
-
-
-def _find_quote_end(text: str, position: int, quote: str, backslash_escapes: bool) -> int:
-    content = _CONTENT[quote, backslash_escapes]
-    while True:
-        limit = position + SLICE_CHARS
-        match = content.match(text, position, limit)
-        assert match is not None
-        position = match.end()
-        if position < limit - 1:  # otherwise the slice may have ended inside an escape
-            return position + 1 if text.startswith(quote, position) else len(text)

@@ -42,23 +42,20 @@ _ESCAPES = {
 def unescape(body: str, quote: str = "'", *, backslash: bool = True) -> str:
     """Return the value of a string literal from its `body`, the text between its quotes."""
     if len(body) > SLICE_CHARS:
-        return "".join(
-            [
-                _unescape_chunk(part, quote, backslash=backslash)
-                for part in string_slices(body, quote, backslash=backslash)
-            ]
-        )
-    return _unescape_chunk(body, quote, backslash=backslash)
+        parts = string_slices(body, quote, backslash=backslash)
+        return "".join([_unescape_slice(part, quote, backslash) for part in parts])
+    return _unescape_slice(body, quote, backslash)
 
 
-def _unescape_chunk(body: str, quote: str, *, backslash: bool) -> str:
+def _unescape_slice(body: str, quote: str, backslash: bool) -> str:
+    if not backslash or "\\" not in body:
+        return body.replace(quote * 2, quote)
     if quote * 2 in body:
-        body = _undouble(body, quote, backslash=backslash)
-    if backslash and "\\" in body:
-        if len(body) > _BULK_UNESCAPE_THRESHOLD:
-            return "\\".join([_replace_escapes(part) for part in body.split("\\\\")])
-        return _ESCAPE.sub(lambda m: _ESCAPES.get(m.group(1), m.group(1)), body)
-    return body
+        # Scan from left to right, so that an escaped quote is not taken for the first half of a doubled quote.
+        body = re.sub(rf"(\\.)|{quote}{quote}", lambda m: m.group(1) or quote, body, flags=re.DOTALL)
+    if len(body) > _BULK_UNESCAPE_THRESHOLD:
+        return "\\".join([_replace_escapes(part) for part in body.split("\\\\")])
+    return _ESCAPE.sub(lambda m: _ESCAPES.get(m.group(1), m.group(1)), body)
 
 
 def _replace_escapes(part: str) -> str:
@@ -69,13 +66,6 @@ def _replace_escapes(part: str) -> str:
     for char in "'\"":
         part = part.replace("\\" + char, char)
     return _ESCAPE.sub(lambda m: _ESCAPES.get(m.group(1), m.group(1)), part) if "\\" in part else part
-
-
-def _undouble(body: str, quote: str, *, backslash: bool) -> str:
-    if not backslash or "\\" not in body:
-        return body.replace(quote * 2, quote)
-    # Scan from left to right, so that an escaped quote is not taken for the first half of a doubled quote.
-    return re.sub(rf"(\\.)|{quote}{quote}", lambda m: m.group(1) or quote, body, flags=re.DOTALL)
 
 
 @dataclass(slots=True)
@@ -168,15 +158,6 @@ def _parse_raw(text: str, sql: str, start: int) -> tuple[str, bytes | int]:
     return "bit", int(digits or "0", 2)
 
 
-def quoted_end(sql: str, start: int) -> int:
-    """Return the end offset of the string or identifier whose quote is at `start`. Raises 1064 if unterminated."""
-    found = make_matcher(sql)(sql, start)
-    if found.lastgroup == "op":
-        raise syntax_error(sql, start)
-    end: int = found.end()
-    return end
-
-
 def _parse_number(text: str) -> int | float | Decimal:
     if "e" in text or "E" in text:
         return parse_double(text)
@@ -252,11 +233,18 @@ class TokenCursor:
         index = self.position + ahead
         return self.tokens[index] if 0 <= index < len(self.tokens) else None
 
+    def _require(self, found: _T | None) -> _T:
+        if found is None:
+            raise self.syntax_error()
+        return found
+
+    def _peek_kind(self, *kinds: str) -> Token | None:
+        token = self.peek()
+        return token if token is not None and token.kind in kinds else None
+
     def next(self) -> Token:
         """Consume and return the next token. Raises 1064 at the end."""
-        token = self.peek()
-        if token is None:
-            raise self.syntax_error()
+        token = self._require(self.peek())
         self.position += 1
         return token
 
@@ -282,21 +270,14 @@ class TokenCursor:
 
     def accept_any(self, *words: str) -> str | None:
         """Consume one of these keywords and return it in upper case, or return None."""
-        token = self.peek()
-        if token is not None and token.kind == "word" and token.upper in words:
-            self.position += 1
-            return token.upper
-        return None
+        return self.next().upper if self.peek_any(*words) else None
 
     def expect_word(self, *words: str) -> None:
         if not self.accept_word(*words):
             raise self.syntax_error()
 
     def expect_any(self, *words: str) -> str:
-        text = self.accept_any(*words)
-        if text is None:
-            raise self.syntax_error()
-        return text
+        return self._require(self.accept_any(*words))
 
     def peek_op(self, *ops: str) -> bool:
         token = self.peek()
@@ -304,22 +285,14 @@ class TokenCursor:
 
     def accept_op(self, *ops: str) -> str | None:
         """Consume one of these operators and return it, or return None."""
-        token = self.peek()
-        if token is not None and token.kind == "op" and token.text in ops:
-            self.position += 1
-            return token.text
-        return None
+        return self.next().text if self.peek_op(*ops) else None
 
     def expect_op(self, *ops: str) -> str:
-        text = self.accept_op(*ops)
-        if text is None:
-            raise self.syntax_error()
-        return text
+        return self._require(self.accept_op(*ops))
 
     def accept_ident(self) -> str | None:
         """Consume an identifier and return its name, or return None. Reserved words are allowed next to a dot."""
-        token = self.peek()
-        if token is None or token.kind not in ("word", "ident"):
+        if (token := self._peek_kind("word", "ident")) is None:
             return None
         neighbors = (self.peek(-1), self.peek(1))
         if token.upper in self.reserved and not any(other is not None and other.text == "." for other in neighbors):
@@ -328,15 +301,11 @@ class TokenCursor:
         return str(token.value)
 
     def expect_ident(self) -> str:
-        text = self.accept_ident()
-        if text is None:
-            raise self.syntax_error()
-        return text
+        return self._require(self.accept_ident())
 
     def expect_ident_or_keyword(self) -> str:
         """Consume an identifier or a reserved word, such as BINARY or DEFAULT for a character set."""
-        token = self.peek()
-        return self.next().text if token is not None and token.kind == "word" else self.expect_ident()
+        return self.next().text if self._peek_kind("word") else self.expect_ident()
 
     def fold(self, name: str) -> str:
         """Return the stored form of a database's or table's name."""
@@ -365,17 +334,14 @@ class TokenCursor:
         return items
 
     def accept_string(self) -> str | None:
-        token = self.peek()
-        if token is None or token.kind != "string" or token.joined:
+        token = self._peek_kind("string")
+        if token is None or token.joined:
             return None
         self.position += 1
         return token.value if isinstance(token.value, str) else token.value.decode("utf-8", "replace")
 
     def expect_string(self) -> str:
-        text = self.accept_string()
-        if text is None:
-            raise self.syntax_error()
-        return text
+        return self._require(self.accept_string())
 
     def expect_option(self) -> str:
         """Consume the value of a table option: an identifier, a string, a number or DEFAULT."""
@@ -386,16 +352,16 @@ class TokenCursor:
         return self.expect_ident() if text is None else text
 
     def expect_integer(self) -> int:
-        token = self.peek()
-        if token is None or token.kind != "number" or not isinstance(token.value, int):
+        token = self._peek_kind("number")
+        if token is None or not isinstance(token.value, int):
             raise self.syntax_error()
         self.position += 1
         return token.value
 
     def expect_integer_part(self) -> int:
         """Consume a number and return its integer part."""
-        token = self.peek()
-        return int(self.next().value) if token is not None and token.kind == "number" else self.expect_integer()
+        self._require(self._peek_kind("number"))
+        return int(self.next().value)
 
     def expect_end(self) -> None:
         """Raise 1064 if anything other than semicolons remains."""
@@ -418,14 +384,10 @@ class TokenCursor:
         self.expect_op("(")
         start = self.position
         depth = 1
-        while True:
-            token = self.next()
-            if token.kind == "op" and token.text == "(":
-                depth += 1
-            elif token.kind == "op" and token.text == ")":
-                depth -= 1
-                if depth == 0:
-                    return self.text_between(start, self.position - 1)
+        while depth:
+            text = self.next().text
+            depth += (text == "(") - (text == ")")
+        return self.text_between(start, self.position - 1)
 
     def syntax_error(self) -> MySQLError:
         """Build error 1064 for the next token."""

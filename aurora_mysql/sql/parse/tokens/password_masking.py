@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from collections.abc import Iterable
 
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
 from aurora_mysql.errors import ER
@@ -62,14 +63,10 @@ def mask_statement(
     version: EngineVersion = MYSQL_80,
 ) -> str:
     """Return `text` with ``<secret>`` in place of each password. `errno` is the statement's error, or 0."""
-    if len(text) <= SLICE_CHARS:
-        return (
-            _mask(text, len(text), errno, backslash_escapes, ansi_quotes, version) if _may_have_password(text) else text
-        )
     for start in reversed(range(0, len(text), SLICE_CHARS)):
         end = start + SLICE_CHARS + _OVERLAP_CHARS
         if _may_have_password(text[start:end]):
-            return _mask(text, end + _OVERLAP_CHARS, errno, backslash_escapes, ansi_quotes, version)
+            return _mask(text, scan_tokens(text, backslash_escapes, ansi_quotes, version), end + _OVERLAP_CHARS, errno)
     return text
 
 
@@ -97,14 +94,12 @@ def _may_have_password(text: str) -> bool:
     )
 
 
-def _mask(
-    text: str, last_candidate: int, errno: int, backslash_escapes: bool, ansi_quotes: bool, version: EngineVersion
-) -> str:
+def _mask(text: str, tokens: Iterable[tuple[str, int, int]], last_candidate: int, errno: int) -> str:
     """Mask `text`, in which no password is introduced after the offset `last_candidate`."""
     parts: list[str] = []
     copied = 0
     statement, left = _Statement(errno), _LeftOperand()
-    for kind, start, end in scan_tokens(text, backslash_escapes, ansi_quotes, version):
+    for kind, start, end in tokens:
         if start > last_candidate and not statement.may_have_more_secrets:
             break
         if kind == "comment":

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
@@ -34,7 +35,7 @@ _STRING_BODIES = {
     (quote, backslash): re.compile(
         rf"(?:[^{quote}\\]++|\\.|{quote}{quote})*+" if backslash else rf"(?:[^{quote}]++|{quote}{quote})*+", re.DOTALL
     )
-    for quote in "'\""
+    for quote in "'\"`"
     for backslash in (True, False)
 }
 #: The length limit of an identifier or number.
@@ -44,16 +45,15 @@ _LINE_COMMENT = re.compile(r"\#|--[\s\x00-\x1f]")
 _DIGITS = re.compile(r"[0-9A-Fa-f]*+")
 
 
+@dataclass(slots=True)
 class LongToken:
     """A token that was scanned in slices. It mimics the re.Match of the tokenizer's pattern."""
 
-    __slots__ = ("_end", "_text", "lastgroup")
+    lastgroup: str
+    _text: str
+    _end: int
 
-    def __init__(self, kind: str, text: str, end: int) -> None:
-        self.lastgroup: str | None = kind
-        self._text, self._end = text, end
-
-    def group(self, name: str = "") -> str:
+    def group(self) -> str:
         return self._text
 
     def end(self) -> int:
@@ -88,7 +88,7 @@ def make_matcher(sql: str, *, backslash: bool = True, ansi_quotes: bool = False)
         first = sql[offset]
         end, kind = None, "space"
         if first == "'" or (first == '"' and not ansi_quotes):
-            kind, end = "string", string_end(sql, offset, backslash=backslash)
+            kind, end = "string", find_quote_end(sql, offset, SLICE_CHARS, backslash=backslash)
             if end is None:
                 return LongToken("op", first, offset + 1)
         elif first in "xXbB0" and sql[offset + 1 : offset + 2] in ("'", "x", "b"):
@@ -122,12 +122,12 @@ def _find_end(sql: str, delimiter: str, offset: int) -> int | None:
     return None
 
 
-def string_end(sql: str, offset: int, *, backslash: bool) -> int | None:
-    """Return the end offset of the string that starts at `offset`, or None if it is unterminated."""
+def find_quote_end(sql: str, offset: int, slice_chars: int, *, backslash: bool) -> int | None:
+    """Return the end offset of the string or quoted name that starts at `offset`, or None if it is unterminated."""
     quote, stop, length = sql[offset], offset + 1, len(sql)
     run = _STRING_BODIES[quote, backslash].match
     while stop < length:
-        part = run(sql, stop, stop + SLICE_CHARS)
+        part = run(sql, stop, stop + slice_chars)
         assert part is not None
         stop = part.end()
         if sql.startswith(quote, stop) and not sql.startswith(quote, stop + 1):
