@@ -89,12 +89,8 @@ def narrow_operand(e: TypedSql) -> str:
 
 def narrow_branches(items: list[TypedSql], t: SqlType) -> list[str]:
     """Return the 64-bit forms of CASE branches of the common type `t`, or [] if impossible or not worthwhile."""
-    if (
-        t.kind != "decimal"
-        or t.display_scale is not None
-        or t.scale > _NARROW_SCALE
-        or not any(e.narrow_sql for e in items)
-    ):
+    can_narrow = t.kind == "decimal" and t.display_scale is None and t.scale <= _NARROW_SCALE
+    if not can_narrow or not any(e.narrow_sql for e in items):
         return []
     null = "CAST(NULL AS VARCHAR)"
     sides = [null if e.type.kind == "null" else narrow_operand(e) for e in items]

@@ -98,9 +98,8 @@ def _cast_to_other(rules: DateRules, e: TypedSql, node: BoundCast) -> str:
         case "int" | "uint":
             return (cast_signed if t.kind == "int" else _cast_unsigned)(numeric_operand(e))
         case "binary" if node.length is not None:
-            return guard_padding(
-                "cast_as_binary", as_blob(e), node.length, f"my_binary_cast({{}}, {{}}, {WARN})".format
-            )
+            form = f"my_binary_cast({{}}, {{}}, {WARN})"
+            return guard_padding("cast_as_binary", as_blob(e), node.length, form.format)
         case "decimal":
             e = numeric_operand(e, whole=False)
             return _cast_wide(e, t) if t.kind == "wide" else _cast_decimal(e, t)
@@ -164,14 +163,12 @@ def _cast_decimal(e: TypedSql, t: SqlType) -> str:
         slow = f"CAST(my_dec({as_string(e)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})"
         return duckdb_forms.string_to_decimal(as_string(e), t.precision, t.scale, slow)
     n = as_number(e)
-    if n.type.kind == "wide":
-        return f"CAST(my_dec({as_exact_string(n)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})"
-    int_digits, _ = types.decimal_digits(n.type) if n.type.kind != "double" else (99, 0)
-    fits = int_digits < t.precision - t.scale or (int_digits == t.precision - t.scale and n.type.scale <= t.scale)
-    if fits and n.type.kind == "decimal":
-        return f"CAST({n.sql} AS {duckdb_type})"
+    if n.type.kind == "decimal":
+        spare_digits = t.precision - t.scale - types.decimal_digits(n.type)[0]
+        if spare_digits > 0 or (spare_digits == 0 and n.type.scale <= t.scale):
+            return f"CAST({n.sql} AS {duckdb_type})"
     clamped = f"CAST(my_dec({as_exact_string(n)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})"
-    return f"COALESCE(TRY_CAST({n.sql} AS {duckdb_type}), {clamped})"
+    return clamped if n.type.kind == "wide" else f"COALESCE(TRY_CAST({n.sql} AS {duckdb_type}), {clamped})"
 
 
 _CONVERSIONS: dict[str, Callable[[TypedSql], str]] = {

@@ -100,9 +100,8 @@ def cast_columns(
         return QuerySql(query.sql, results, query.has_level, query.row)
     if query.has_level:
         items.append(f"{alias}.lvl AS lvl")
-    return QuerySql(
-        f"SELECT {', '.join([*items, *more_items])} FROM ({query.sql}) AS {alias}", results, query.has_level
-    )
+    selected = ", ".join([*items, *more_items])
+    return QuerySql(f"SELECT {selected} FROM ({query.sql}) AS {alias}", results, query.has_level)
 
 
 def _needs_cast(t: SqlType, target: SqlType) -> bool:

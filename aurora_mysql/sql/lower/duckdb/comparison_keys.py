@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from aurora_mysql.catalog.collations.keys import (
-    is_accent_sensitive,
-    pads_space,
-    sorts_by_code_point,
-)
+from aurora_mysql.catalog.collations.keys import is_accent_sensitive, pads_space, sorts_by_code_point
 from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, as_number, as_string
@@ -73,11 +69,8 @@ def needs_group_key(e: TypedSql) -> bool:
     """
     if e.type.kind != "string":
         return e.type.kind == "json"
-    return (
-        _may_be_padded(e)
-        or is_irregular(e)
-        or (is_ci(e.type.collation) and not is_implicit_collation(e.type.collation))
-    )
+    has_other_collation = is_ci(e.type.collation) and not is_implicit_collation(e.type.collation)
+    return _may_be_padded(e) or is_irregular(e) or has_other_collation
 
 
 def _may_be_padded(e: TypedSql) -> bool:

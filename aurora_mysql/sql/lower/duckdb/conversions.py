@@ -149,9 +149,8 @@ def convert_literal(
 ) -> str:
     """Apply `convert` to a literal: at bind time if it is a parameter, otherwise now."""
     if e.param_index is not None:
-        source = builder.param(
-            ConvertedParam(e.param_index, convert, number_warning if convert is literal_number else warning_for)
-        )
+        warning_for = number_warning if convert is literal_number else warning_for
+        source = builder.param(ConvertedParam(e.param_index, convert, warning_for))
         return f"CAST({source} AS {duckdb_type})" if duckdb_type else source
     value = convert(e.value)
     if isinstance(value, ZeroDate):

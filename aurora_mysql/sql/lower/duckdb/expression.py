@@ -252,8 +252,9 @@ def _parse_number(e: TypedSql, t: SqlType) -> str:
     if e.type.declared is not None and e.type.declared.name == "set":
         bits = f"my_set_number({e.sql}, {text_literal(','.join(e.type.declared.values))})"
         return f"CAST({bits} AS BIGINT)" if t.kind == "int" else bits
-    if e.type.is_enum_or_set:
-        return enum_position(e)
+    if e.type.declared is not None and e.type.is_enum_or_set:
+        members = ", ".join(map(text_literal, e.type.declared.values))
+        return f"COALESCE(list_position([{members}], {e.sql}), CASE WHEN {e.sql} IS NULL THEN NULL ELSE 0 END)"
     if e.param_index is not None and e.bind is not None:
         # Convert once, at bind time. A conversion inside the query would warn for every reference.
         return f"CAST({e.bind(ConvertedParam(e.param_index, string_double, number_warning))} AS DOUBLE)"
@@ -483,10 +484,3 @@ def _format_json(e: TypedSql) -> str:
         case "time":
             return duckdb_forms.json_tagged(JsonTag.TIME, f"my_json_quote(my_time_text({e.sql}, 6))")
     return evaluate_once(as_string(e), duckdb_forms.json_quote)
-
-
-@writes_operand_once
-def enum_position(e: TypedSql) -> str:
-    assert e.type.declared is not None
-    members = ", ".join(text_literal(v) for v in e.type.declared.values)
-    return f"COALESCE(list_position([{members}], {e.sql}), CASE WHEN {e.sql} IS NULL THEN NULL ELSE 0 END)"

@@ -78,7 +78,7 @@ class QueryNames:
     #: The SELECTs that are being lowered, outermost first.
     open_blocks: list[Block] = field(default_factory=list)
     #: A window in VALUES or in the ORDER BY of a set operation has no SELECT, and so no order of ties.
-    blocks: dict[Block, BlockSql] = field(default_factory=lambda: defaultdict(lambda: BlockSql(list, list)))
+    blocks: dict[Block, BlockSql] = field(default_factory=lambda: defaultdict(BlockSql))
 
     def is_innermost(self, block: Block) -> bool:
         """Return True unless a subquery of `block` is being lowered."""

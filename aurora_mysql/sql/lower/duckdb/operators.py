@@ -36,14 +36,8 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 from aurora_mysql.sql.lower.duckdb.facts import label_warnings, may_warn
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import (
-    is_ci,
-    is_implicit_collation,
-)
-from aurora_mysql.sql.type_rules.comparisons import (
-    ORDERED,
-    is_literal_for,
-)
+from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation
+from aurora_mysql.sql.type_rules.comparisons import ORDERED, is_literal_for
 from aurora_mysql.sql.type_rules.types import SqlType
 
 
@@ -81,10 +75,8 @@ def _try_bytewise_operands(builder: Builder, a: TypedSql, c: TypedSql, collation
             continue
         if other.is_literal and isinstance(other.value, str):
             builder.assume(case)
-            literal = convert_literal(
-                builder, other, partial(key_in_case, collation=collation, upper=case.upper), "VARCHAR"
-            )
-            return bytewise(column.sql), literal
+            fold = partial(key_in_case, collation=collation, upper=case.upper)
+            return bytewise(column.sql), convert_literal(builder, other, fold, "VARCHAR")
         if other.one_case is not None and other.one_case.upper == case.upper and other.type.collation == collation:
             builder.assume(case, other.one_case)
             return bytewise(column.sql), bytewise(other.sql)

@@ -57,11 +57,8 @@ def _lower_step(lowering: Lowering, step: Wrapper, columns: Sequence[OutputColum
     for e, column, item in zip(query.columns, columns, step.items, strict=True):
         if isinstance(item, LengthCheck):
             max_chars = item.max_chars
-            longer = (
-                error_expression(mysql_error(ER.DATA_TOO_LONG, column.name, 1))
-                if is_strict
-                else f"left({e.sql}, {max_chars})"
-            )
+            error = mysql_error(ER.DATA_TOO_LONG, column.name, 1)
+            longer = error_expression(error) if is_strict else f"left({e.sql}, {max_chars})"
             items.append(f"CASE WHEN length({e.sql}) > {max_chars} THEN {longer} ELSE {e.sql} END AS {e.sql}")
     if items:
         query.sql = f"SELECT * REPLACE ({', '.join(items)}) FROM ({query.sql}) AS {lowering.builder.alias('u')}"

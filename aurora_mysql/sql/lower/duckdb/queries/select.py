@@ -40,9 +40,8 @@ from aurora_mysql.sql.lower.duckdb.queries.order import (
     write_keyed_query,
     write_limit,
 )
-from aurora_mysql.sql.lower.duckdb.queries.tables import list_row_keys, lower_sources
-from aurora_mysql.sql.lower.duckdb.staged_rows import stage_rows
-from aurora_mysql.sql.lower.duckdb.window_rewrite import try_window_rewrite
+from aurora_mysql.sql.lower.duckdb.queries.tables import list_row_keys, lower_sources, stage_rows
+from aurora_mysql.sql.lower.duckdb.queries.window_rewrite import try_window_rewrite
 
 #: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
 _MAX_SORTED_COLUMNS = 1_000
@@ -213,12 +212,8 @@ class _SelectWriter:
         Return '' if an item would lose that order, or if a sort key is a computed item.
         """
         select, table = self._select, self._select.sources
-        if (
-            len(self._items) <= _MAX_SORTED_COLUMNS
-            or not select.is_top
-            or select.groups
-            or not isinstance(table, TableSource)
-        ):
+        is_plain = select.is_top and not select.groups
+        if len(self._items) <= _MAX_SORTED_COLUMNS or not is_plain or not isinstance(table, TableSource):
             return ""
         if any(isinstance(part, (BoundWindow, *SUBQUERY_NODES)) for e in select.written_items for part in e.walk()):
             return ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 
 from aurora_mysql.catalog.collations.keys import is_language_collation, pads_space
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_collation, quote
@@ -101,9 +102,8 @@ def _lower_stored_table(lowering: Lowering, stored: TableSource, alias: str) -> 
     for column, (c, ignores_case) in zip(stored.columns, _describe_columns(table), strict=True):
         uses_case = builder.optimistic and ignores_case
         one_case = builder.services.engine.case_stats.single_case(table.id, column.position) if uses_case else None
-        names.columns[column] = ColumnSql(
-            f"{alias}.{c.sql}", c.collated, c.key_sql and f"{alias}.{c.key_sql}", one_case
-        )
+        key_sql = c.key_sql and f"{alias}.{c.key_sql}"
+        names.columns[column] = ColumnSql(f"{alias}.{c.sql}", c.collated, key_sql, one_case)
     name = ViewedTable(table).name if stored.reads_view else table.physical_name
     if stored.partitions is None:
         return name
@@ -124,3 +124,27 @@ def _parse_value(sql: str, t: SqlType) -> str:
     if t.kind == "binary":
         return f"unhex({sql})"
     return f"my_time({sql}, {WARN})" if t.kind == "time" else f"CAST({sql} AS {types.duckdb_type(t)})"
+
+
+def stage_rows(lowering: Lowering, tables: Sequence[Source], rows: str, alias: str, *more_items: str) -> str:
+    """Return the table `alias`, which selects the columns of `tables` from `rows`. Later clauses read them from it.
+
+    A window can thus apply before those clauses.
+    """
+    names, items = lowering.names, list(more_items)
+
+    def select(sql: str) -> str:
+        items.append(f"{sql} AS c{len(items) + 1}")
+        return f"c{len(items)}"
+
+    for table in tables:
+        for column in table.columns:
+            old = names.columns[column]
+            sql, key, text = (one and f"{alias}.{select(one)}" for one in (old.sql, old.key_sql, old.text_sql))
+            names.columns[column] = old._replace(sql=sql, key_sql=key, text_sql=text)
+        relation = names.relations[table]
+        order = [term._replace(key=select(f"{relation.alias}.{term.key}")) for term in relation.order]
+        if relation.has_level:
+            items.append(f"{relation.alias}.lvl")
+        names.relations[table] = RelationSql(alias, order, relation.has_level)
+    return f"(SELECT {', '.join(items)} {rows}) AS {alias}"

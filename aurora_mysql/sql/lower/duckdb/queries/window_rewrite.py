@@ -25,7 +25,7 @@ from aurora_mysql.sql.lower.duckdb.columns import convert_item, read_column
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
-from aurora_mysql.sql.lower.duckdb.staged_rows import stage_rows
+from aurora_mysql.sql.lower.duckdb.queries.tables import stage_rows
 
 _COMPARISONS = frozenset(("eq", "neq", "lt", "lte", "gt", "gte"))
 _AGGREGATES = frozenset(("avg", "sum", "min", "max", "count"))
