@@ -51,17 +51,8 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
 _BIT_AGGREGATES: dict[str, AggregateFunction] = {"bit_and": "bit_and", "bit_or": "bit_or", "bit_xor": "bit_xor"}
-
-
-_VARIANCES: dict[str, AggregateFunction] = {
-    "std": "var_pop",
-    "stddev": "var_pop",
-    "stddev_pop": "var_pop",
-    "variance": "var_pop",
-}
-
-
-_VARIANCES |= {"var_pop": "var_pop", "stddev_samp": "var_samp", "var_samp": "var_samp"}
+_POPULATION_VARIANCES = ("std", "stddev", "stddev_pop", "variance", "var_pop")
+_SAMPLE_VARIANCES = ("stddev_samp", "var_samp")
 
 
 #: Returns the result of an accumulator over a group or a frame.
@@ -87,11 +78,11 @@ def _compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], 
         number = to_number(value)
         distinct = (number,) if e.is_distinct else ()
         total = make(t if name == "sum" else number.type, number, "sum", distinct=distinct)
-        return (
-            total if name == "sum" else make_quotient(t, (total, make(types.INT, number, "count", distinct=distinct)))
-        )
-    if name in _VARIANCES:
-        variance = make(t, conversions.to_double(value), _VARIANCES[name])
+        if name == "sum":
+            return total
+        return make_quotient(t, (total, make(types.INT, number, "count", distinct=distinct)))
+    if name in _POPULATION_VARIANCES or name in _SAMPLE_VARIANCES:
+        variance = make(t, conversions.to_double(value), "var_samp" if name in _SAMPLE_VARIANCES else "var_pop")
         return call(t, opcodes.Math.SQRT, variance) if name.startswith("std") else variance
     if name in _BIT_AGGREGATES:
         require(value.type.integral or value.type.kind == "null")
@@ -106,9 +97,8 @@ def _compute_json_aggregate(values: Sequence[Expr], make: Callable[..., Expr]) -
     if len(values) == 1:
         return concat(make_constant("["), make(types.JSON, element, {"join": ", "}), make_constant("]"))
     no_key = PythonCall(types.JSON, function=failure(ER.JSON_DOCUMENT_NULL_KEY))
-    member = concat(
-        Coalesce(types.JSON, (conversions.to_json(to_text(values[0])), no_key)), make_constant(": "), element
-    )
+    key = Coalesce(types.JSON, (conversions.to_json(to_text(values[0])), no_key))
+    member = concat(key, make_constant(": "), element)
     document = concat(make_constant("{"), make(types.JSON, member, {"join": ", "}), make_constant("}"))
     return PythonCall(types.JSON, (document,), function=udf("my_json_normal"))
 
@@ -139,9 +129,8 @@ def _compute_bound(frame: Frame, edge: FrameEdge, order: Sequence[OrderTerm]) ->
     key, sign = order[0].key, -sign if order[0].descends else sign
     if edge.unit:
         require(key.type.kind != "time")
-        return call(
-            key.type, make_shift_opcode(edge.unit, sign), conversions.to_datetime(key), make_constant(int(distance))
-        )
+        opcode = make_shift_opcode(edge.unit, sign)
+        return call(key.type, opcode, conversions.to_datetime(key), make_constant(int(distance)))
     require(key.type.numeric)
     step: Expr = Constant(types.decimal(38, 0), value=sign * Decimal(distance))
     operands = map(conversions.to_double, (key, step)) if key.type.kind in ("double", "float") else (key, step)

@@ -26,7 +26,7 @@ from aurora_mysql.sql.context.statement_values import warn_conversion, warning_t
 from aurora_mysql.sql.functions.definitions import call_udf
 from aurora_mysql.sql.lower.rows.expansion import RowContext, expands
 from aurora_mysql.sql.lower.rows.nodes import call, failure, python, require
-from aurora_mysql.sql.lower.rows.operations import conversions, dates, zero_fallbacks
+from aurora_mysql.sql.lower.rows.operations import dates, zero_fallbacks
 from aurora_mysql.sql.lower.rows.operations.conversions import (
     cast,
     compute,
@@ -53,11 +53,7 @@ from aurora_mysql.sql.lower.rows.operations.conversions import (
 )
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.literals import (
-    convert_year,
-    literal_number,
-    number_warning,
-)
+from aurora_mysql.sql.type_rules.literals import convert_year, literal_number, number_warning
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json_scalars import find_equal_integer
 from aurora_mysql.sql.udf.numeric import double_text, leading_decimal, leading_number_text
@@ -95,11 +91,9 @@ def apply_cast(context: RowContext, e: BoundCast, value: Expr) -> Expr:
         case "string":
             require(t.kind == "string")
             text, cut = convert_charset(context, value, e.charset), udf("my_char_cast", warns=True)
-            return (
-                text
-                if length is None
-                else call(t, opcodes.String.LIMIT_LENGTH, text, make_constant(length), fallback=cut)
-            )
+            if length is None:
+                return text
+            return call(t, opcodes.String.LIMIT_LENGTH, text, make_constant(length), fallback=cut)
         case "date" | "datetime" | "time":
             return dates.convert_temporal(context, t, value)
 
@@ -123,13 +117,9 @@ def _cast_to_integer(e: BoundCast, value: Expr) -> Expr:
 
 def cast_to_decimal(t: SqlType, value: Expr, *, warns: bool) -> Expr:
     def convert(run: Run, given: str | Decimal | float) -> Decimal:
-        text = (
-            double_text(given)
-            if isinstance(given, float)
-            else f"{given:f}"
-            if isinstance(given, Decimal)
-            else str(given)
-        )
+        if isinstance(given, float):
+            given = double_text(given)
+        text = f"{given:f}" if isinstance(given, Decimal) else str(given)
         number = Decimal(leading_decimal(text, t.precision, t.scale, warning_token(run.ctx, None) if warns else 0))
         return number or number.copy_abs()
 
@@ -174,29 +164,25 @@ def _make_declared_value(context: RowContext, e: Expr) -> Expr:
 def _make_implicit_cast(_: RowContext, e: Expr) -> Expr:
     (value,), t = e.args, e.type
     if t.textual:
-        return conversions.convert(value, t)
+        return convert(value, t)
     if t.kind == "int" and value.type.kind in ("decimal", "wide"):
-        return conversions.to_int(value)
+        return to_int(value)
     if t.kind not in ("date", "datetime"):
-        return conversions.to_double(value) if t.kind == "double" else conversions.to_number(value)
-    moment = conversions.to_datetime(value)
-    return (
-        conversions.cast(t, moment, opcodes.Convert.DATE, fallback=zero_fallbacks.TO_DATE)
-        if t.kind == "date"
-        else moment
-    )
+        return to_double(value) if t.kind == "double" else to_number(value)
+    moment = to_datetime(value)
+    return cast(t, moment, opcodes.Convert.DATE, fallback=zero_fallbacks.TO_DATE) if t.kind == "date" else moment
 
 
 @expands(IntegerRangeCheck)
 def _make_range_check(_: RowContext, e: IntegerRangeCheck) -> Expr:
-    check = conversions.udf("my_check_integer", e.errno, e.is_unsigned, warns=True)
+    check = udf("my_check_integer", e.errno, e.is_unsigned, warns=True)
     opcode = opcodes.Convert.check_range(e.is_unsigned)
-    return conversions.cast(e.type, e.args[0], opcode, fallback=check)
+    return cast(e.type, e.args[0], opcode, fallback=check)
 
 
 @expands("year_start")
 def _make_year_start(_: RowContext, e: Expr) -> Expr:
-    return conversions.compute(e.type, lambda year: ZeroDate(year, 0, 0), *e.args)
+    return compute(e.type, lambda year: ZeroDate(year, 0, 0), *e.args)
 
 
 def _convert_literal(convert: Callable[[Value], Value], warning_for: Callable[[Value], str]) -> PythonFunction:
@@ -226,14 +212,6 @@ expands("collate")(lambda _, e: to_text(e.args[0]))
 expands(ColumnConversion)(lambda _, e: convert_for_column(e.args[0], e.target))
 
 
-@expands(Conversion)
-def _make_conversion(_: RowContext, e: Conversion) -> Expr:
-    (value,) = e.args
-    if (convert_value := _CONVERSIONS.get(e.target)) is not None:
-        return convert_value(value)
-    return _convert_compared(e, value)
-
-
 _CONVERSIONS: dict[Target, Callable[[Expr], Expr]] = {
     "condition": to_condition,
     "number": to_number,
@@ -252,7 +230,9 @@ _CONVERSIONS: dict[Target, Callable[[Expr], Expr]] = {
 }
 
 
-def _convert_compared(e: Conversion, value: Expr) -> Expr:
+@expands(Conversion)
+def _make_conversion(_: RowContext, e: Conversion) -> Expr:
+    (value,) = e.args
     t = e.type
     match e.target:
         case "json_order":
@@ -273,7 +253,7 @@ def _convert_compared(e: Conversion, value: Expr) -> Expr:
             return Case(t, (is_whole, value, year)) if value.type.kind == "int" else year
         case "wide_literal":
             return compute(t, lambda text: from_bignum(wide(leading_number_text(text))), value)
-    raise AssertionError(f"the row executor has no conversion to {e.target}")
+    return _CONVERSIONS[e.target](value)
 
 
 def _replace_invalid(parsed: Expr, replacement: Value) -> Expr:

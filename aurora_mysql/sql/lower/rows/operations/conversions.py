@@ -100,12 +100,9 @@ def to_number(value: Expr) -> Expr:
     if t.kind in ("bool", "bit", "float", "null"):
         return relabel(value, {"bool": types.INT, "bit": types.UINT}.get(t.kind, types.DOUBLE))
     if t.temporal:
-        return cast(
-            types.decimal(20, t.scale) if t.scale else types.INT,
-            value,
-            opcodes.Convert.digits(t.scale),
-            fallback=zero_fallbacks.make_number_fallback(t.scale),
-        )
+        number = types.decimal(20, t.scale) if t.scale else types.INT
+        fallback = zero_fallbacks.make_number_fallback(t.scale)
+        return cast(number, value, opcodes.Convert.digits(t.scale), fallback=fallback)
     if (literal := find_passed_value(value)).is_hex_number:
         return Constant(types.UINT, value=int.from_bytes(literal.value))
     if members := get_members(t):
@@ -163,11 +160,9 @@ def to_int(value: Expr) -> Expr:
     if is_numeric_text(value := prepare_integer(value)):
         return cast(types.INT, to_text(value), opcodes.Convert.INT, fallback=_parse_number("my_int", value.type))
     number = to_any_number(value)
-    return (
-        number
-        if number.type.kind == "int"
-        else cast(types.INT, number, opcodes.Convert.INT, fallback=wide_decimals.TO_INT)
-    )
+    if number.type.kind == "int":
+        return number
+    return cast(types.INT, number, opcodes.Convert.INT, fallback=wide_decimals.TO_INT)
 
 
 def to_bits(value: Expr) -> Expr:
@@ -213,10 +208,12 @@ def to_text(value: Expr) -> Expr:
     if t.kind == "float":
         return cast(types.STRING, value, opcodes.Convert.FLOAT_TEXT)
     if t.temporal:
-        return cast(
-            types.STRING, value, opcodes.Convert.text(t.scale), fallback=zero_fallbacks.make_text_fallback(t.scale)
-        )
+        return _format_temporal(value, t.scale)
     return cast(types.STRING, to_displayed(value), opcodes.Convert.text(0))
+
+
+def _format_temporal(value: Expr, scale: int) -> Expr:
+    return cast(types.STRING, value, opcodes.Convert.text(scale), fallback=zero_fallbacks.make_text_fallback(scale))
 
 
 def to_stored_text(value: Expr) -> Expr:
@@ -253,12 +250,8 @@ def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
     if value.type.temporal:
         return cast(t, value, opcodes.Convert.DATETIME, fallback=zero_fallbacks.TO_DATETIME)
     if value.is_date_string:
-        return call(
-            t,
-            opcodes.Convert.DATETIME,
-            value,
-            fallback=zero_fallbacks.decode_result(PythonFunction(partial(_read_date_string, rules))),
-        )
+        read = PythonFunction(partial(_read_date_string, rules))
+        return call(t, opcodes.Convert.DATETIME, value, fallback=zero_fallbacks.decode_result(read))
     parse = udf("my_number_moment" if value.type.numeric else "my_moment", rules.bits, warns=True)
     if value.type.numeric:
         return PythonCall(t, (to_digits(value),), function=zero_fallbacks.decode_result(parse))
@@ -282,12 +275,10 @@ def to_time(value: Expr) -> Expr:
     t = types.time(6)
     if value.type.numeric:
         return call_udf(t, "my_int_time", to_digits(value), warns=True)
+    if value.type.kind == "time":
+        return value
     if value.type.temporal:
-        return (
-            value
-            if value.type.kind == "time"
-            else cast(t, value, opcodes.Convert.TIME, fallback=zero_fallbacks.TO_TIME)
-        )
+        return cast(t, value, opcodes.Convert.TIME, fallback=zero_fallbacks.TO_TIME)
     parse = udf("my_made_time" if value.is_date_string else "my_time", warns=True)
     return call(t, opcodes.Convert.TIME, to_text(unwrap_json(value)), fallback=parse)
 
@@ -303,13 +294,8 @@ def to_json(value: Expr) -> Expr:
         return value
     if t.kind == "bool":
         is_false = Comparison(types.BOOL, (value, make_constant(0)), operator="=")
-        return Let(
-            types.JSON,
-            (
-                value,
-                Case(types.JSON, (value, make_constant("true"), is_false, make_constant("false"), make_constant(None))),
-            ),
-        )
+        text = Case(types.JSON, (value, make_constant("true"), is_false, make_constant("false"), make_constant(None)))
+        return Let(types.JSON, (value, text))
     if t.is_geometry:
         return call_udf(types.JSON, "my_spatial_varchar", "st_asgeojson", value)
     if t.has_bytes:
@@ -319,10 +305,7 @@ def to_json(value: Expr) -> Expr:
     if t.kind in ("decimal", "wide"):
         return _add_tag(JsonTag.DECIMAL, to_stored_text(relabel(value, t.without_declaration())))
     if t.temporal:
-        return _add_tag(
-            JsonTag[t.kind.upper()],
-            cast(types.STRING, value, opcodes.Convert.text(6), fallback=zero_fallbacks.make_text_fallback(6)),
-        )
+        return _add_tag(JsonTag[t.kind.upper()], _format_temporal(value, 6))
     if t.numeric:
         return call(types.JSON, opcodes.Json.NORMALIZE, to_double(value))
     return Cast(types.JSON, (value,), opcode=opcodes.Json.QUOTE, fallback=udf("my_json_quote"))
@@ -340,7 +323,7 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "decimal":
             return round_to_scale(to_number(to_unrounded(value)), t)
         case "wide":
-            return wide_decimals.rescale(to_any_number(value), t)
+            return wide_decimals.calculate(t, "plus", to_any_number(value))
         case "double":
             return to_double(value)
         case "float":

@@ -62,10 +62,6 @@ def format_number(scale: int, number: Decimal) -> str:
     return f"{rounded or rounded.copy_abs():f}"
 
 
-def rescale(value: Expr, t: SqlType) -> Expr:
-    return calculate(t, "plus", value)
-
-
 def _calculate(operation: str, scale: int, *numbers: Decimal | int | float) -> Decimal:
     """Return the result at `scale`, unless it has the further digits of a quotient."""
     exact: Decimal = getattr(_EXACT, operation)(*map(Decimal, numbers))
