@@ -5,10 +5,11 @@ Which plan is best depends on the searched values, so this module only drops the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from copy import copy
 from dataclasses import replace
 from functools import partial
+from itertools import filterfalse
 from operator import itemgetter
 
 from aurora_mysql.sql.bound_tree.queries import Select
@@ -25,9 +26,12 @@ IsCovering = Callable[[Loop, Search], bool]
 
 
 def list_candidates(
-    planner: AccessPlanner, select: Select, rate_stop: EarlyStop, is_covering: IsCovering
+    planner: AccessPlanner, select: Select, rate_stop: EarlyStop | None, is_covering: IsCovering
 ) -> list[BlockPlan]:
-    """Return plans that all begin with the same one-row loops. The first is the one that the rules prefer."""
+    """Return plans that all begin with the same one-row loops. The first is the one that the rules prefer.
+
+    `rate_stop` is None for a block that reads all its rows.
+    """
     reference = planner.plan(select)
     start = reference.count_one_row_loops()
     if start == len(reference.loops.loops):
@@ -50,7 +54,7 @@ def _add_alternatives(nest: Loops) -> Loops:
         if loop.search is None or not loop.search.others or loop.search.has_subquery:
             return loop
         searches = [one for one in (loop.search, *loop.search.others) if not one.has_subquery]
-        return loop.with_searches(_drop_dominated([(one, 0) for one in searches]))
+        return loop.with_searches(_drop_dominated(dict.fromkeys(searches, 0)))
 
     return Loops(nest.filters, list(map(extend, nest.loops)))
 
@@ -61,7 +65,9 @@ def _count_scans(plan: BlockPlan) -> int:
     return sum(loop.search is not None and not loop.search.is_restricted for _, loop in inner.list_reads())
 
 
-def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop, is_covering: IsCovering) -> list[BlockPlan]:
+def _list_variants(
+    plan: BlockPlan, start: int, rate_stop: EarlyStop | None, is_covering: IsCovering
+) -> list[BlockPlan]:
     """Return a plan for each search of the loop `start` that stops early or runs a subquery, and one for the rest."""
     loops, first = plan.loops.loops, plan.loops.loops[start]
     if first.search is None or not first.search.others:
@@ -72,12 +78,13 @@ def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop, is_coverin
         own = [first.with_searches(searches), *map(copy, inner)]  # EXPLAIN tells the loops of candidates apart
         return replace(plan, loops=Loops(plan.loops.filters, [*loops[:start], *own]))
 
-    ratings = dict(
-        max(((one, rate_stop(use(one))) for one in _list_directions(search)), key=itemgetter(1))
-        for search in (first.search, *first.search.others)
-    )
+    ratings: dict[Search, int] = {}
+    for search in (first.search, *first.search.others):
+        rated = [(one, rate_stop(use(one))) for one in _list_directions(search)] if rate_stop else [(search, 0)]
+        best, rating = max(rated, key=itemgetter(1))
+        ratings[best] = rating
     groups: dict[Search | None, list[Search]] = {}
-    for search in _drop_dominated(list(ratings.items()), partial(is_covering, first)):
+    for search in _drop_dominated(ratings, partial(is_covering, first)):
         groups.setdefault(search if ratings[search] or search.has_subquery else None, []).append(search)
     return [use(*searches) for searches in groups.values()]
 
@@ -92,34 +99,35 @@ def _list_directions(search: Search) -> Iterator[Search]:
 
 
 def _drop_dominated(
-    rated: Sequence[tuple[Search, int]], is_preferred: Callable[[Search], bool] = lambda _: False
+    ratings: Mapping[Search, int], is_preferred: Callable[[Search], bool] = lambda _: False
 ) -> list[Search]:
     """Drop each search for which another reads a subset of its rows, and stops as early.
 
     Of equals, keep the first, unless it reads a secondary index and only a later one `is_preferred`.
     """
-    ranges = {search: list(_list_ranges(search)) for search, _ in rated}
+    ranges = {search: _list_ranges(search) for search in ratings}
 
-    def dominates(one: tuple[Search, int], other: tuple[Search, int]) -> bool:
-        if one[1] < other[1] or one[0].has_subquery > other[0].has_subquery:
+    def dominates(one: Search, other: Search) -> bool:
+        if ratings[one] < ratings[other] or one.has_subquery > other.has_subquery:
             return False
-        return all(any(narrow >= wide for wide in ranges[other[0]]) for narrow in ranges[one[0]])
+        return all(any(map(narrow.issuperset, ranges[other])) for narrow in ranges[one])
 
-    def beats(earlier: tuple[Search, int], later: tuple[Search, int]) -> bool:
+    def beats(earlier: Search, later: Search) -> bool:
         if not dominates(earlier, later):
             return False
-        if earlier[0].index.is_primary or not dominates(later, earlier):
+        if earlier.index.is_primary or not dominates(later, earlier):
             return True
-        return not is_preferred(later[0]) or is_preferred(earlier[0])
+        return not is_preferred(later) or is_preferred(earlier)
 
-    kept: list[tuple[Search, int]] = []
-    for one in rated:
-        if not any(beats(other, one) for other in kept):
-            kept = [*(other for other in kept if not dominates(one, other)), one]
-    return [search for search, _ in kept[:_MAX_SEARCHES]]
+    kept: list[Search] = []
+    for search in ratings:
+        if not any(map(partial(beats, later=search), kept)):
+            kept = [*filterfalse(partial(dominates, search), kept), search]
+    return kept[:_MAX_SEARCHES]
 
 
-def _list_ranges(search: Search) -> Iterator[set[int]]:
-    """Yield the id() of the restrictions of each range."""
-    inverted = [[one.terms, *one.prefix] for one in search.inverted]
-    return (set(map(id, used)) for used in inverted or [one.restrictions for one in search.ranges])
+def _list_ranges(search: Search) -> list[set[int]]:
+    """Return the id() of the restrictions of each range."""
+    if search.inverted:
+        return [set(map(id, (one.terms, *one.prefix))) for one in search.inverted]
+    return [set(map(id, one.restrictions)) for one in search.ranges]

@@ -10,9 +10,10 @@ from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, RepeatedPar
 from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.bound_tree.queries import Select, SetOperation
 from aurora_mysql.sql.bound_tree.relations import Source
-from aurora_mysql.sql.bound_tree.sources import DerivedSource, Join, SuppliedSource
+from aurora_mysql.sql.bound_tree.sources import DerivedSource, SuppliedSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.joins import Loop
+from aurora_mysql.sql.plan.merging import find_first_source
 
 
 class HashKey(NamedTuple):
@@ -45,10 +46,7 @@ def _starts_with_catalog(source: Source | None) -> bool:
         query = source.query
         while isinstance(query, SetOperation):
             query = query.branches[0]
-        first = query.sources if isinstance(query, Select) else None
-        while isinstance(first, Join):
-            first = first.left
-        source = first
+        source = find_first_source(query) if isinstance(query, Select) else None
     return isinstance(source, SuppliedSource) and source.load.reads_catalog
 
 

@@ -47,13 +47,12 @@ def is_anti_join(loop: Loop, merged: Merged) -> bool:
 def list_null_rejections(loop: Loop, search: Search, merged: Merged) -> list[Expr]:
     """Return the loop's tests `IS NOT NULL` of the column that follows the searched values in the index."""
     following = search.index.positions[len(search.only_range.prefix) :] if search.only_range else ()
-    if not following:
-        return []
-
-    def rejects(test: Expr) -> bool:
-        return isinstance(test, Not) and _find_null_tested(test.args[0], merged) == (loop.source, following[0])
-
-    return [one for one in loop.conditions if rejects(resolve(one, merged))]
+    rejections = []
+    for condition in loop.filters if following else ():
+        test = resolve(condition, merged)
+        if isinstance(test, Not) and _find_null_tested(test.args[0], merged) == (loop.source, following[0]):
+            rejections.append(condition)
+    return rejections
 
 
 def list_implied(loop: Loop, search: Search, merged: Merged) -> set[Expr]:

@@ -51,16 +51,23 @@ class Dependencies:
         self.run_once: set[Query] = set()
         self._known: dict[Expr | Query, Inputs] = {}
         for node, column in self.replaced.items():
-            self._known[node] = self._of_expr(column)
+            self._known[node] = frozenset(((column.source, column.position),))
 
     def find(self, node: Expr | Query) -> Inputs:
         """Return the inputs of a node from outside itself."""
-        inputs = self._known.get(node)
-        if inputs is None:
-            inputs = self._of_expr(node) if isinstance(node, Expr) else self._of_query(node)
-            if isinstance(node, Expr) and node.branch_scale is not None and node.branch_scale.text is not None:
-                inputs |= self.find(node.branch_scale.text)  # A conversion to a string reads this column instead.
-            self._known[node] = inputs
+        if (inputs := self._known.get(node)) is not None:
+            return inputs
+        if isinstance(node, Query):
+            inputs = self._of_query(node)
+        elif isinstance(node, ColumnRef):
+            inputs = frozenset(((node.source, node.position),))
+        elif node.keeps_value:
+            inputs = self.find(node.args[0])
+        else:
+            inputs = self.find_all(node.args) if isinstance(node, BinaryTest) else self._of_operation(node)
+        if isinstance(node, Expr) and node.branch_scale is not None and node.branch_scale.text is not None:
+            inputs |= self.find(node.branch_scale.text)  # A conversion to a string reads this column instead.
+        self._known[node] = inputs
         return inputs
 
     def find_all(self, nodes: Iterable[Expr | Query], merged: Merged | None = None) -> Inputs:
@@ -96,13 +103,7 @@ class Dependencies:
         """Return True if `query` depends only on stored functions with effects. MySQL runs such a subquery once."""
         return self.find(query) == {VOLATILE} and not self.has_volatile_builtin(query)
 
-    def _of_expr(self, expr: Expr) -> Inputs:
-        if isinstance(expr, ColumnRef):
-            return frozenset(((expr.source, expr.position),))
-        if expr.keeps_value:
-            return self.find(expr.args[0])
-        if isinstance(expr, BinaryTest):
-            return self.find_all(expr.args)
+    def _of_operation(self, expr: Expr) -> Inputs:
         if isinstance(expr, BlockValue):
             return self.find_all(list_parts(expr)) | {(expr.block, 0)}
         inputs = self.find_all(expr.args)
@@ -173,11 +174,9 @@ def _is_opaque(expr: Expr) -> bool:
     kind = type(expr)
     if kind in _DUCKDB_NODES or expr.operation == "default" or (kind is Expr and expr.operation == "column"):
         return True
-    if isinstance(expr, Subquery):
-        return (
-            not expr.searches if isinstance(expr, QueryComparison) else isinstance(expr, Scalar) and expr.allows_several
-        )
-    return isinstance(expr, BoundMatch) and not expr.lookups
+    if isinstance(expr, QueryComparison):
+        return not expr.searches
+    return expr.allows_several if isinstance(expr, Scalar) else isinstance(expr, BoundMatch) and not expr.lookups
 
 
 def _define(select: Select, position: int) -> Iterable[Expr]:

@@ -26,7 +26,7 @@ from aurora_mysql.sql.plan.joins import (
     find_key_column,
     reads_ungrouped,
 )
-from aurora_mysql.sql.plan.searches import Range, Search
+from aurora_mysql.sql.plan.searches import Search, make_scan
 
 #: This position marks a value that is not a column of the table, so that it matches no index.
 _NO_COLUMN = -1
@@ -71,7 +71,7 @@ def plan_runs(select: Select, reference: BlockPlan, dependencies: Dependencies) 
 def _list_exact_searches(loop: Loop, source: TableSource, merged: Merged) -> Iterator[Search]:
     """Yield the searches whose entries all pass the loop's conditions."""
     searches = [one for search in loop.searches for one in (search, *search.others)]
-    searches += [Search(source.table, ((index, (Range(),)),)) for index in describe_indexes(source.table).ordered]
+    searches += [make_scan(source.table, index) for index in describe_indexes(source.table).ordered]
     for search in [one for one in searches if source.hints.allows(one.index.name, "GROUP BY")]:
         if reads_entries(search) and list_implied(loop, search, merged).issuperset(loop.conditions):
             yield search
@@ -93,9 +93,8 @@ def _find_needs(select: Select, source: TableSource, dependencies: Dependencies,
     terms, aggregates = (groups.keys, groups.aggregates) if groups else (select.distinct, ())
     if _NO_COLUMN in (keys := locate([term.key for term in terms])):
         return None
-    order = [
-        (get_position(find_column(it.value, merged)), it.descends) for it in expand_order(select.input_order, merged)
-    ]
+    input_order = expand_order(select.input_order, merged)
+    order = [(get_position(find_column(term.value, merged)), term.descends) for term in input_order]
     extreme_terms = list(filter(None, map(find_extreme, aggregates)))
     deduplicated = [one for one in aggregates if one.is_distinct and one.operation in ("count", "sum", "avg")]
     distinct = locate([key for one in deduplicated for key in one.keys])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, needs_collation_key
 from aurora_mysql.catalog.model import Table
@@ -26,8 +26,8 @@ class TableIndex:
     number: int
     positions: Positions
     declared: int
-    is_unique: bool
-    is_primary: bool
+    is_unique: bool = False
+    is_primary: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +39,8 @@ class TableIndexes:
     key: TableIndex | None
     #: The inverted indexes by name. Their `positions` are those of the columns that follow the term.
     inverted: dict[str, TableIndex]
+    #: The positions of the columns that the primary key declares as DESC.
+    descending: frozenset[int]
 
 
 @attribute_cache
@@ -50,20 +52,17 @@ def describe_indexes(table: Table) -> TableIndexes:
         if index.visible and (declared := list_stored_columns(table, index)):
             positions = tuple(dict.fromkeys((*declared, *key)))
             is_unique = index.unique and len(declared) == len(index.parts)
-            ordered.append(
-                TableIndex(index.name, layout.in_order[positions], positions, len(declared), is_unique, False)
-            )
+            ordered.append(TableIndex(index.name, layout.in_order[positions], positions, len(declared), is_unique))
     inverted = {}
     for own_name, number in layout.inverted.items():
         following = layout.indexes[number][1:] if layout.inversions[number].name == "elements" else ()
-        inverted[own_name] = TableIndex(
-            own_name, number, tuple(at for at, _ in following), len(following), False, False
-        )
+        inverted[own_name] = TableIndex(own_name, number, tuple(at for at, _ in following), len(following))
     needs_python = has_old_keys(table) and any(needs_collation_key(table.columns[at]) for at in key)
-    if needs_python or any(is_wide(table.columns[at].type) for at in key):
-        return TableIndexes(layout, tuple(ordered), None, inverted)
-    by_key = TableIndex(name, 0, key, len(key), is_unique=True, is_primary=True)
-    return TableIndexes(layout, tuple(ordered), by_key, inverted)
+    has_wide_key = any(is_wide(table.columns[at].type) for at in key)
+    by_key = None if needs_python or has_wide_key else replace(ordered[0], number=0)
+    parts = () if table.key_index is None else table.key_index.parts
+    descending = frozenset(at for at, part in zip(key, parts, strict=False) if part.descending)
+    return TableIndexes(layout, tuple(ordered), by_key, inverted, descending)
 
 
 def has_stored_order(table: Table, position: int) -> bool:

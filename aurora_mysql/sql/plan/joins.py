@@ -6,11 +6,11 @@ execution and instance. `candidates` derives the plans that may run in its place
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import filterfalse, islice, repeat
-from operator import itemgetter
 
 from aurora_mysql.sql.bound_tree.conversions import CollationKey
 from aurora_mysql.sql.bound_tree.expressions import (
@@ -29,10 +29,9 @@ from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, SuppliedSource, TableSource, list_sources
 from aurora_mysql.sql.bound_tree.subqueries import InQuery, Scalar, Subquery
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
-from aurora_mysql.sql.plan.merging import Flattener, Nest
-from aurora_mysql.sql.plan.pushdown import push_conditions
+from aurora_mysql.sql.plan.merging import Flattener, Nest, push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
-from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, list_searches_with, rank_search
+from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, list_searches_with, weigh_search
 from aurora_mysql.sql.type_rules import types
 
 #: A query with more equalities gets no conclusions from them, which take quadratic time.
@@ -96,7 +95,7 @@ class Loops:
         return found
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class BlockPlan:
     """`merged` and `roots` are those of `Flattener`. `key` identifies the block."""
 
@@ -115,7 +114,12 @@ class BlockPlan:
     def has_choices(self) -> bool:
         """Return False if no other plan can run in the place of this one."""
         rest = self.loops.loops[self.count_one_row_loops() :]
-        return len(rest) > 1 or any([loop.search and loop.search.others for _, loop in self.loops.list_reads()])
+        if len(rest) != 1:
+            return bool(rest)
+        (last,) = rest
+        if last.optional is None:
+            return bool(last.search and last.search.others)
+        return any(loop.search and loop.search.others for _, loop in last.optional.list_reads())
 
     def list_natural_order(self) -> list[tuple[Source, int, bool]]:
         """Return the order in which MySQL would read the rows with this plan, as columns of the block's own tables."""
@@ -173,9 +177,8 @@ def find_key_column(key: Expr, merged: Merged) -> tuple[Source, int] | None:
     column = find_column(key.args[0] if collation else key, merged)
     if column is None or not isinstance(column[0], TableSource):
         return None
-    return (
-        column if (column[0].table.columns[column[1]].type.collation or "binary") == (collation or "binary") else None
-    )
+    stored = column[0].table.columns[column[1]].type.collation
+    return column if (stored or "binary") == (collation or "binary") else None
 
 
 def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
@@ -217,7 +220,7 @@ class AccessPlanner:
         if key not in self._plans:
             flattener = Flattener(self.dependencies)
             nest = flattener.flatten(select)
-            loops = _LoopOrderer(self, flattener, select).order(nest, set(nest.list_sources()))
+            loops = _LoopOrderer(self, flattener, select).order(nest, set(flattener.roots))
             self._plans[key] = BlockPlan(loops, flattener.merged, flattener.roots, key)
             self._flattened[key] = flattener, nest
         return self._plans[key]
@@ -232,7 +235,7 @@ class AccessPlanner:
         pending = {source for source, _ in Loops(loops=[first, *later]).list_reads()}
         drivers = _LoopOrderer(self, flattener, select).list_drivers(nest, later, pending)
         for driver in drivers[:_MAX_OTHER_ORDERS]:
-            loops = _LoopOrderer(self, flattener, select).order(nest, set(nest.list_sources()), {start: driver})
+            loops = _LoopOrderer(self, flattener, select).order(nest, set(flattener.roots), {start: driver})
             loops.loops[:start] = reference.loops.loops[:start]
             yield replace(reference, loops=loops)
 
@@ -303,18 +306,31 @@ def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTe
     return order or select.distinct, WantedOrder(is_limited=is_limited, for_groups=bool(select.distinct))
 
 
+class _Owners(dict[Expr | Query, frozenset[object]]):
+    """A lazily filled map from a node to the tables and blocks whose values it reads."""
+
+    def __init__(self, dependencies: Dependencies, merged: Merged) -> None:
+        self._dependencies = dependencies
+        self._merged = merged
+
+    def __missing__(self, node: Expr | Query) -> frozenset[object]:
+        inputs = self._dependencies.find_all((node,), self._merged) if self._merged else self._dependencies.find(node)
+        owners = self[node] = frozenset(dict(inputs))
+        return owners
+
+
 class _LoopOrderer:
     def __init__(self, planner: AccessPlanner, flattener: Flattener, select: Select) -> None:
         order, wanted_order = _find_wanted_order(select, flattener.merged)
         self._dependencies, self._merged, self._follows = planner.dependencies, flattener.merged, flattener.follows
         self._order = [(find_column(term.value, self._merged), term.descends) for term in order]
         self._wanted_order = wanted_order
-        self._owners: dict[Expr | Query, frozenset[object]] = {}
+        self._owners = _Owners(self._dependencies, self._merged)
 
     def list_drivers(self, nest: Nest, loops: Sequence[Loop], pending: set[Source]) -> list[Source]:
         """Return the tables of `loops` that are worth reading first: for their own conditions, or for their order."""
         conditions = [*nest.conditions, *self._list_implied(nest.conditions)]
-        owners = [self._find_owners(one) & pending for one in conditions]
+        owners = [self._owners[one] & pending for one in conditions]
         owners += [frozenset(column[:1]) for column, _ in self._order[:1] if column and self._wanted_order.is_limited]
         tables = [loop.source for loop in loops if loop.source is not None and self._can_start(loop.source, pending)]
         is_small = len(tables) < _MAX_SMALL_JOIN
@@ -331,8 +347,12 @@ class _LoopOrderer:
                 ready = [forced[len(result.loops)]]
             elif len(members) > 1:
                 ready = [one for one in members if self._can_start(one, pending)] or ready
-            planned = [(*self._plan_member(member, searchable, untested, pending), member) for member in ready]
-            _, search, member = max(planned, key=itemgetter(0))
+            searches: dict[Source | Nest, tuple[Search, int]] = {
+                one: self._search(one, searchable, untested, pending) for one in ready if isinstance(one, TableSource)
+            }
+            rank = partial(self._rank, searches=searches, searchable=searchable)
+            member = max(ready, key=rank) if len(ready) > 1 else ready[0]
+            search = searches[member][0] if member in searches else None
             members.remove(member)
             if search is None or not search.is_one_row:
                 self._order = []  # only the first loop with several rows can provide it
@@ -347,32 +367,25 @@ class _LoopOrderer:
             result.loops.append(loop if search is None else loop.with_searches([search]))
         return result
 
-    def _find_owners(self, node: Expr | Query) -> frozenset[object]:
-        if (owners := self._owners.get(node)) is None:
-            owners = self._owners[node] = frozenset(dict(self._dependencies.find_all((node,), self._merged)))
-        return owners
-
     def _is_searchable(self, node: Expr | Query, pending: Collection[Source]) -> bool:
         """Return True for a known value, and for a subquery or a join's key whose stored functions have effects."""
-        if isinstance(node, BoundLiteral):
-            return True
-        owners = self._find_owners(node)
+        owners = self._owners[node]
         if VOLATILE[0] not in owners or not owners.isdisjoint(pending):
             return owners.isdisjoint(pending)
         return (len(owners) > 1 or isinstance(node, Query)) and not self._dependencies.has_volatile_builtin(node)
 
-    def _is_ready(self, condition: Expr, pending: Collection[Source]) -> bool:
-        """Return False for a volatile condition, which MySQL tests last, unless a search may have evaluated it."""
-        owners = self._find_owners(condition)
-        if VOLATILE[0] not in owners:
-            return owners.isdisjoint(pending)
-        is_join = isinstance(condition, InQuery) or len(owners) > 2
-        return is_join and self._is_searchable(condition, pending)
-
     def _take_ready(self, untested: list[Expr], pending: Collection[Source], *, is_last: bool) -> list[Expr]:
+        """Remove the conditions that can be tested now. As in MySQL, a volatile one is last, unless it is searched."""
         ready: dict[Expr, None] = {}
         for condition in untested:
-            if is_last or self._is_ready(condition, pending):
+            if is_last:
+                is_ready = True
+            elif VOLATILE[0] not in (owners := self._owners[condition]):
+                is_ready = owners.isdisjoint(pending)
+            else:
+                is_join = isinstance(condition, InQuery) or len(owners) > 2
+                is_ready = is_join and self._is_searchable(condition, pending)
+            if is_ready:
                 ready[condition] = None
         untested[:] = filterfalse(ready.__contains__, untested)
         return list(ready)
@@ -382,67 +395,67 @@ class _LoopOrderer:
         own = list(member.list_sources()) if isinstance(member, Nest) else [member]
         for source in own:
             needed.update(self._follows.get(source, ()))
-            needed |= self._find_owners(source.query) if isinstance(source, DerivedSource) else set()
+            needed |= self._owners[source.query] if isinstance(source, DerivedSource) else set()
         return needed.isdisjoint(pending.difference(own))
 
-    def _plan_member(
-        self, member: Source | Nest, searchable: Sequence[Expr], untested: Sequence[Expr], pending: set[Source]
-    ) -> tuple[tuple[float, ...], Search | None]:
-        """Return a rank, which is higher for a member that should be read earlier, and the search of a table."""
-        if isinstance(member, Nest):
-            return (0,), None
-        if not isinstance(member, TableSource):
-            return (5 if isinstance(member, CurrentRow) else 2,), None
-        finder = RestrictionFinder(member, self._merged, partial(self._is_searchable, pending=pending))
+    def _search(
+        self, table: TableSource, searchable: Sequence[Expr], untested: Sequence[Expr], pending: set[Source]
+    ) -> tuple[Search, int]:
+        """Return the search of a table that is read next, and the number of conditions that can then be tested."""
+        finder = RestrictionFinder(table, self._merged, partial(self._is_searchable, pending=pending))
         conditions = []
         count = 0
-        others = pending - {member}
+        others = pending - {table}
         unsettled = set(untested)
         for condition in searchable:
-            if member in (owners := self._find_owners(condition)):
+            if table in (owners := self._owners[condition]):
                 conditions.append(condition)
                 count += condition in unsettled and owners.isdisjoint(others)
         columns = []
         for column, descends in self._order:
-            if column is None or column[0] is not member:
+            if column is None or column[0] is not table:
                 break
             columns.append((column[1], descends))
         wanted_order = WantedOrder(columns, self._wanted_order.is_limited, self._wanted_order.for_groups)
         common, alternatives = finder.list_alternatives(conditions)
-        search = choose_search(member, common, alternatives, count, wanted_order)
+        search = choose_search(table, common, alternatives, count, wanted_order)
         for options in () if search.is_obvious else islice(finder.list_unranked(conditions), _MAX_UNRANKED):
-            search.others = [*search.others, *list_searches_with(member, common, options, wanted_order)]
-        if len(pending) == 1:
-            return (1,), search
-        rank, is_narrow = rank_search(search, count, wanted_order), search.is_narrow
-        # A table that no other table helps to search would be scanned again and again in an inner loop.
-        is_always_scanned = not is_narrow and not self._can_search_last(member, conditions)
-        return (
-            4 if search.is_one_row else 3 if is_narrow else 1,
-            *rank[4:6],
-            is_always_scanned,
-            count,
-            rank[1],
-        ), search
+            search.others = [*search.others, *list_searches_with(table, common, options, wanted_order)]
+        return search, count
 
-    def _can_search_last(self, table: TableSource, conditions: Sequence[Expr]) -> bool:
-        finder = RestrictionFinder(table, self._merged, lambda node: self._is_searchable(node, (table,)))
-        search = choose_search(table, *finder.list_alternatives(conditions), 0, WantedOrder())
-        return search.is_narrow
+    def _rank(
+        self, member: Source | Nest, searches: Mapping[Source | Nest, tuple[Search, int]], searchable: Sequence[Expr]
+    ) -> tuple[float, ...]:
+        """Return a rank that is higher for a member that should be read earlier."""
+        if not isinstance(member, TableSource):
+            return (0 if isinstance(member, Nest) else 5 if isinstance(member, CurrentRow) else 2,)
+        search, count = searches[member]
+        level = 4 if search.is_one_row else 3 if search.is_narrow else 1
+        stops_early = search.is_ordered and self._wanted_order.is_limited
+        # A table that no other table helps to search would be scanned again and again in an inner loop.
+        is_always_scanned = not search.is_narrow and not self._can_search_last(member, searchable)
+        return level, stops_early, weigh_search(search), is_always_scanned, count, search.has_unique_keys
+
+    def _can_search_last(self, table: TableSource, searchable: Sequence[Expr]) -> bool:
+        finder = RestrictionFinder(table, self._merged, partial(self._is_searchable, pending=(table,)))
+        conditions = [one for one in searchable if table in self._owners[one]]
+        return choose_search(table, *finder.list_alternatives(conditions), 0, WantedOrder()).is_narrow
 
     def _list_implied(self, conditions: Sequence[Expr]) -> list[Expr]:
         """Conclude `a = 1` from `a = b AND b = 1`. The conclusions are searched for, but never tested."""
         equalities = [one for one in conditions if isinstance(one, Comparison) and one.operator == "="]
         if not 1 < len(equalities) <= _MAX_EQUALITIES:
             return []
-        sides = [(one, pair) for one in equalities for pair in (one.args, one.args[::-1])]
-        given = [
-            (one, find_column(pair[0], self._merged), pair[1]) for one, pair in sides if not self._find_owners(pair[1])
-        ]
-        return [
-            Comparison(link.type, (other, value), operator="=", collation=link.collation)
-            for link, (other, shared) in sides
-            for one, column, value in given
-            if column is not None and one is not link and one.collation == link.collation
-            and other.type.kind == shared.type.kind and find_column(shared, self._merged) == column
-        ]  # fmt: skip
+        links = []
+        values: dict[tuple[Source, int], list[tuple[Comparison, Expr]]] = defaultdict(list)
+        for test in equalities:
+            for other, shared in (test.args, test.args[::-1]):
+                if not isinstance(shared, BoundLiteral) and (column := find_column(shared, self._merged)):
+                    values[column].append((test, other))
+                    links += [(test, other, column)] if other.type.kind == shared.type.kind else []
+        implied: list[Expr] = []
+        for link, other, column in links:
+            for test, value in values[column]:
+                if test is not link and test.collation == link.collation and not self._owners[value]:
+                    implied.append(Comparison(link.type, (other, value), operator="=", collation=link.collation))
+        return implied

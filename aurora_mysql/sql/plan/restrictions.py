@@ -94,7 +94,9 @@ def exclude_contradictions(table: Table, restrictions: Alternative) -> Alternati
 
     Multiplying out `(a > 5 OR a = 5 AND b > 2) AND (a < 5 OR ...)` gives such alternatives.
     """
-    single = [one for one in restrictions if one.is_one_value and one.role in ("equal", "low", "high")]
+    single = [one for one in restrictions if len(one.values) == 1 and one.role in ("equal", "low", "high")]
+    if len({one.position for one in single}) == len(single):
+        return restrictions
 
     def guard(equality: Restriction) -> Restriction:
         (value,), collation = equality.values, table.columns[equality.position].type.collation
@@ -190,32 +192,33 @@ class RestrictionFinder:
                 break
         return options
 
-    def _restrict(self, expr: Expr, condition: Expr) -> Iterator[Restriction]:
+    def _restrict(self, expr: Expr, condition: Expr) -> Iterable[Restriction]:
         if isinstance(expr, Comparison) and expr.operator in _ROLES:
-            left, right = expr.args
-            for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
-                if isinstance(column, BoundLiteral):
+            found: list[Restriction] = []
+            for role, (operand, value) in zip(_ROLES[expr.operator], (expr.args, expr.args[::-1]), strict=True):
+                if isinstance(operand, BoundLiteral):
                     continue
-                call = resolve(column, self._merged)
-                if role in ("equal", "low") and isinstance(call, Invocation) and call.lookups:
+                operand = resolve(operand, self._merged)
+                if role in ("equal", "low") and isinstance(operand, Invocation) and operand.lookups:
                     # The comparison must reject the 0 of the rows that the index doesn't find.
                     sides = value, make_constant(0)
                     operator: ComparisonOperator = ">" if "=" in expr.operator else ">="
-                    yield from self._list_lookups(column, Comparison(types.BOOL, sides, operator=operator))
-                template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
-                yield from self._apply(template, column, expr.collation)
-        elif isinstance(expr, InList | RepeatedOr) and expr.repetition is not None:
-            yield from self._restrict_repeated(expr, condition)
-        elif isinstance(expr, InList):
+                    found += self._list_lookups(operand, Comparison(types.BOOL, sides, operator=operator))
+                elif not isinstance(operand, ColumnRef) or operand.source is self._source:
+                    template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
+                    found += self._apply(template, operand, expr.collation)
+            return found
+        if isinstance(expr, InList | RepeatedOr) and expr.repetition is not None:
+            return self._restrict_repeated(expr, condition)
+        if isinstance(expr, InList):
             template = Restriction(0, "equal", tuple(expr.args[1:]), list_index=expr.list_index, condition=condition)
-            yield from self._apply(template, expr.args[0], expr.collation)
-        elif isinstance(expr, InQuery):
+            return self._apply(template, expr.args[0], expr.collation)
+        if isinstance(expr, InQuery):
             template = Restriction(0, "equal", query=expr.values, condition=condition)
-            yield from self._apply(template, expr.subject, expr.collation)
-        elif isinstance(expr, PrefixMatch):
-            yield from self._apply(Restriction(0, "prefix", (_make_prefix(expr),)), expr.args[0], expr.collation)
-        else:
-            yield from self._list_lookups(expr)
+            return self._apply(template, expr.subject, expr.collation)
+        if isinstance(expr, PrefixMatch):
+            return self._apply(Restriction(0, "prefix", (_make_prefix(expr),)), expr.args[0], expr.collation)
+        return self._list_lookups(expr)
 
     def _restrict_repeated(self, expr: InList | RepeatedOr, condition: Expr) -> Iterator[Restriction]:
         found: list[Restriction] = []
@@ -257,8 +260,9 @@ class RestrictionFinder:
         is_null_test = template.role == "null_safe" and template.values[0].type.kind == "null"
         if not is_null_test and not self._is_comparable(template, column, collation):
             return []
-        if not all(map(self._is_known, template.values if template.query is None else (template.query,))):
-            return []
+        for value in template.values if template.query is None else (template.query,):
+            if not isinstance(value, BoundLiteral) and not self._is_known(value):
+                return []
         if column is local or is_null_test:
             template.position = column.position
             return [template]

@@ -5,11 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import filterfalse, islice, product
 from operator import attrgetter
 from typing import Literal
 
-from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import TableSource
@@ -24,6 +25,7 @@ _MAX_CODE_CHARS = 30
 #: A search for this many unique keys is so cheap that no other is considered.
 _MAX_OBVIOUS_KEYS = 16
 _MAX_UNIONS = 4
+_get_position = attrgetter("position")
 _get_query = attrgetter("query")
 
 
@@ -46,6 +48,9 @@ class Range:
             if len(one.values) == 1:
                 self.fixed.add(one.position)
         self.is_narrow = bool(self.starts_with or (self.low and self.high)) or "equal" in self.roles
+
+
+_WHOLE_INDEX = Range()
 
 
 @dataclass(slots=True)
@@ -102,7 +107,9 @@ class Search:
         #: Each combination of the searched values names at most one row.
         self.has_unique_keys = True
         self.restrictions: list[Restriction] = []
+        names = []
         for index, ranges in self.scans:
+            names.append(index.name)
             self.ranges += ranges
             for one in ranges:
                 self.restrictions += one.restrictions
@@ -115,24 +122,16 @@ class Search:
         self.only_range = self.ranges[0] if len(self.ranges) == 1 else None
         self.fixed = self.only_range.fixed if self.only_range else set()
         self.is_one_row = self.has_unique_keys and self.fixed.issuperset(self.index.positions[: self.index.declared])
+        #: The search gives only a few unique keys.
+        self.is_obvious = self.is_one_row or (self.has_unique_keys and self._count_keys() <= _MAX_OBVIOUS_KEYS)
+        self.index_names = list(dict.fromkeys([one.index.name for one in self.inverted] if self.inverted else names))
 
-    @property
-    def index_names(self) -> list[str]:
-        if not self.inverted and len(self.scans) == 1:
-            return [self.index.name]
-        indexes = [one.index for one in self.inverted] or [index for index, _ in self.scans]
-        return list(dict.fromkeys([index.name for index in indexes]))
-
-    @property
-    def is_obvious(self) -> bool:
-        """True if the search gives a few unique keys."""
-        if self.is_one_row or not self.has_unique_keys:
-            return self.is_one_row
-        counts = [
+    def _count_keys(self) -> float:
+        """Return the number of combinations of the searched values, or infinity if that is not known yet."""
+        return sum(
             math.prod([math.inf if one.repeated else len(one.values) or math.inf for one in each.prefix])
             for each in self.ranges
-        ]
-        return sum(counts) <= _MAX_OBVIOUS_KEYS
+        )
 
     def list_values(self) -> list[Expr | Query]:
         """Return what the search evaluates."""
@@ -147,8 +146,8 @@ class Search:
         if self.is_one_row:
             return []
         if (self.index.is_primary or len(self.scans) > 1 or self.has_ties_in_key_order) and not self.is_ordered:
-            directions = [False] if table.key_index is None else [part.descending for part in table.key_index.parts]
-            return [pair for pair in zip(table.key_positions, directions, strict=True) if pair[0] not in fixed]
+            descending = describe_indexes(table).descending
+            return [(position, position in descending) for position in table.key_positions if position not in fixed]
         return [(position, self.backwards) for position in self.index.positions if position not in fixed]
 
     def list_stored_order(self) -> tuple[list[tuple[int, bool]], bool]:
@@ -177,6 +176,11 @@ class Search:
         return satisfied
 
 
+def make_scan(table: Table, index: TableIndex, inverted: tuple[InvertedScan, ...] = ()) -> Search:
+    """Return the search of a whole index."""
+    return Search(table, ((index, (_WHOLE_INDEX,)),), inverted=inverted)
+
+
 def choose_search(
     source: TableSource,
     common: Alternative,
@@ -186,28 +190,31 @@ def choose_search(
 ) -> Search:
     """Return the best search for restrictions that `RestrictionFinder` has found in `condition_count` conditions."""
     table, known, hints = source.table, describe_indexes(source.table), source.hints
-    indexes = [index for index in known.ordered if not hints.excluded or hints.allows(index.name, "JOIN")]
+    indexes = [one for one in known.ordered if hints.allows(one.name, "JOIN")] if hints.excluded else known.ordered
     mergeable = [index for index in indexes if hints.allows(index.name, "MERGE")] if alternatives else []
     sorting = "GROUP BY" if wanted_order.for_groups else "ORDER BY"
-    useful = {one.position for one in common}
-    useful.update(dict(wanted_order.order[:1]))
-    searches = []
+    useful = {*map(_get_position, common), *dict(wanted_order.order[:1])}
+    possible = []
     for index in known.ordered:
         if index.positions[0] in useful:
-            searched = _match(index, common) if index in indexes else Range()
-            searches.append(Search(table, ((index, (searched,)),)))
+            searched = _match(index, common) if index in indexes else _WHOLE_INDEX
+            possible.append(Search(table, ((index, (searched,)),)))
     if alternatives:
-        searches += _list_unions(table, indexes, mergeable, [[*common, *more] for more in alternatives])
+        possible += _list_unions(table, indexes, mergeable, [[*common, *more] for more in alternatives])
     if known.inverted:
-        searches += _list_inverted(source, common, alternatives)
-    usable = tuple({name: None for one in searches if one.is_restricted for name in one.index_names})
-    for search in searches if wanted_order.order else ():
-        if search.inverted or hints.allows(search.index.name, sorting):
-            _apply_order(search, wanted_order)
+        possible += _list_inverted(source, common, alternatives)
     may_scan = wanted_order.is_limited or wanted_order.for_groups or sorting in hints.forced
-    searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
-    if not any([one.is_narrow for one in searches]):
-        searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
+    searches = []
+    usable: list[str] = []
+    for search in possible:
+        if wanted_order.order and (search.inverted or hints.allows(search.index.name, sorting)):
+            _apply_order(search, wanted_order)
+        if search.is_restricted:
+            usable += search.index_names
+        if search.is_restricted or (search.is_ordered and (may_scan or search.index.is_primary)):
+            searches.append(search)
+    if not any(map(attrgetter("is_narrow"), searches)):
+        searches.append(make_scan(table, known.ordered[0]))
     further, demanded = _list_further(source, mergeable, common, alternatives, wanted_order), list[Search]()
     if "MERGE" in hints.forced:
         demanded = [one for one in (*searches, *further) if len(one.scans) > 1 and one.is_restricted]
@@ -215,18 +222,18 @@ def choose_search(
         demanded = [one for one in searches if one.is_ordered or one.is_one_row]
     searches = demanded or searches
     if len(searches) > 1:
-        searches.sort(key=lambda search: rank_search(search, condition_count, wanted_order), reverse=True)
-    best = searches[0]
+        searches.sort(key=partial(_rank_search, condition_count, wanted_order), reverse=True)
+    best, *others = searches
     if not best.is_obvious:
-        best.others = [one for one in searches[1:] if one.index in indexes or one.inverted or one.is_ordered]
+        best.others = [one for one in others if one.index in indexes or one.inverted or one.is_ordered]
         best.others += () if demanded else further
         if len(best.scans) > 1 and wanted_order.is_limited and not demanded and known.ordered[0] in indexes:
-            best.others += [Search(table, ((known.ordered[0], (Range(),)),))]  # it has the order of the union
-    for search in best.others:
-        search.usable = usable
-    best.usable = usable
+            best.others += [make_scan(table, known.ordered[0])]  # it has the order of the union
+    for search in (best, *best.others):
+        search.usable = tuple(dict.fromkeys(usable))
     if not best.is_ordered:
-        best.backwards = bool(order := best.list_order()) and all(descends for _, descends in order)
+        order = best.list_order() if known.descending else []
+        best.backwards = bool(order) and all(descends for _, descends in order)
         # Whether unique keys have `others` depends on the length of their list, which padding changes.
         is_top_n = wanted_order.is_limited and not wanted_order.for_groups and not best.has_unique_keys
         best.has_ties_in_key_order = is_top_n and any(one.is_ordered for one in best.others)
@@ -256,7 +263,8 @@ def _list_further(
     wanted_order: WantedOrder,
 ) -> Iterator[Search]:
     """Yield searches that the rules don't rank: without subqueries, and unions that use each side of an OR."""
-    if len(plain := [one for one in common if one.query is None]) < len(common):
+    if any(map(_get_query, common)):
+        plain = list(filterfalse(_get_query, common))
         search = choose_search(source, plain, alternatives, len(common), wanted_order)
         stops_early = wanted_order.is_limited
         yield from (one for one in (search, *search.others) if one.is_restricted or (one.is_ordered and stops_early))
@@ -273,25 +281,28 @@ def _list_further(
             yield Search(source.table, scans)
 
 
-def rank_search(search: Search, condition_count: int, wanted_order: WantedOrder) -> tuple[float, ...]:
+def _rank_search(condition_count: int, wanted_order: WantedOrder, search: Search) -> tuple[float, ...]:
     """Return a rank that is higher for a search that probably reads fewer rows."""
     ranges, stops_early = search.ranges, search.is_ordered and wanted_order.is_limited
-    used = {one.condition for one in ranges[0].restrictions} - {None}
     return (
         search.is_one_row,
         search.has_unique_keys,
-        stops_early and len(used) >= condition_count,
+        stops_early and len({one.condition for one in ranges[0].restrictions} - {None}) >= condition_count,
         search.is_narrow,
         stops_early,
-        min(
-            [_weigh_inverted(search.table, one) for one in search.inverted]
-            or [_weigh(search.table, one) for one in ranges]
-        ),
+        weigh_search(search),
         -len(ranges),
         search.is_ordered,
         search.index.is_primary,
         len(search.fixed) - search.index.declared,
     )
+
+
+def weigh_search(search: Search) -> float:
+    """Return the weight of the widest range, which is higher if that probably has fewer rows."""
+    if search.inverted:
+        return min(map(partial(_weigh_inverted, search.table), search.inverted))
+    return min(map(partial(_weigh, search.table), search.ranges))
 
 
 def _weigh_inverted(table: Table, scan: InvertedScan) -> float:
@@ -300,20 +311,16 @@ def _weigh_inverted(table: Table, scan: InvertedScan) -> float:
 
 
 def _weigh(table: Table, searched: Range) -> float:
+    """Return more for columns whose values usually select fewer rows. A short string is often a status or a kind."""
     weight = 0.25 * (bool(searched.low) + bool(searched.high)) + 0.5 * bool(searched.starts_with)
     for one in searched.prefix:
+        t = table.columns[one.position].type
+        is_code = t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS
         if one.role == "null_safe" and one.values[0].type.kind == "null":
             weight += 0.2
         else:
-            weight += _weigh_type(table.columns[one.position].type) - 0.1 * (not one.is_one_value)
+            weight += (0.6 if t.name in _COARSE_TYPES else 0.8 if is_code else 1) - 0.1 * (len(one.values) != 1)
     return weight
-
-
-def _weigh_type(t: ColumnType) -> float:
-    """Return more for a type whose values usually select fewer rows. A short string is often a status or a kind."""
-    if t.name in _COARSE_TYPES:
-        return 0.6
-    return 0.8 if t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS else 1
 
 
 def _match(index: TableIndex, restrictions: Alternative) -> Range:
@@ -363,7 +370,7 @@ def _list_inverted(source: TableSource, common: Alternative, alternatives: Seque
     choices = [(scan,) for scan in list_scans(common)]
     union = tuple(scan for one in alternatives for scan in islice(list_scans(one), 1))
     for scans in [*choices, union] if union and len(union) == len(alternatives) else choices:
-        yield Search(source.table, ((known.ordered[0], (Range(),)),), inverted=scans)
+        yield make_scan(source.table, known.ordered[0], scans)
 
 
 def _apply_order(search: Search, wanted_order: WantedOrder) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import zoneinfo
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import tzinfo
@@ -19,7 +19,15 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs.instructions import Code, Instruction
-from aurora_mysql.core.programs.operands import BufferId, CallId, CollationId, CursorId, Label, Register
+from aurora_mysql.core.programs.operands import (
+    BufferId,
+    CallId,
+    CollationId,
+    ComparisonOperator,
+    CursorId,
+    Label,
+    Register,
+)
 from aurora_mysql.core.programs.searches import Search
 from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
@@ -62,9 +70,11 @@ class Assembler:
         self._body: list[Instruction | Label] = []
         self._prologue: list[Instruction | Label] = [Label(0)]
         self._code = self._body
-        self._labels, self._cursors = map(Label, count(1)), map(CursorId, count())
+        self.make_label: Callable[[], Label] = partial(next, map(Label, count(1)))
+        self.make_cursor: Callable[[], CursorId] = partial(next, map(CursorId, count()))
         self._buffers = map(BufferId, count(RESULT + 1))
-        self._constants: dict[Hashable, tuple[Register, Value]] = {}
+        self._constants: dict[Register, Value] = {}
+        self._constant_registers: dict[Hashable, Register] = {}
         self._collations: dict[str, CollationId] = {}
         self._calls: list[Requested] = []
         self._tables: dict[int, TableUse] = {}
@@ -86,9 +96,14 @@ class Assembler:
         **named: _Operands.kwargs,
     ) -> Register:
         """Emit an instruction whose result goes to a new register, and return that register."""
-        result = self.allocate()
+        result = self._register_count
+        self._register_count += 1
         self.emit(build(result, *operands, **named))
         return result
+
+    def jump_when(self, left: Register, operator: ComparisonOperator, right: Register, target: Label) -> None:
+        """Jump if a comparison is true."""
+        self.emit(instructions.jump_if("True", self.compute(instructions.compare, operator, left, right), target))
 
     def allocate(self, number: int = 1) -> Register:
         """Reserve consecutive registers, and return the first."""
@@ -98,16 +113,13 @@ class Assembler:
     def allocate_list(self, number: int) -> list[Register]:
         return list(range(self.allocate(number), self._register_count))
 
-    def make_label(self) -> Label:
-        return next(self._labels)
-
     def place(self, label: Label) -> Label:
         self._code.append(label)
         return label
 
     def skippable(self) -> _Skippable:
         """Provide a label that is placed after the block's instructions."""
-        return _Skippable(self._code, next(self._labels))
+        return _Skippable(self._code, self.make_label())
 
     @contextmanager
     def once(self) -> Iterator[None]:
@@ -134,11 +146,25 @@ class Assembler:
         """Remove the instructions that were emitted since the code had this `length`."""
         del self._code[length:]
 
-    def make_cursor(self) -> CursorId:
-        return next(self._cursors)
-
-    def seek(self, cursor: CursorId, searches: list[Search]) -> None:
+    def read_rows(
+        self, cursor: CursorId, searches: list[Search], registers: list[Register], body: Callable[[], object]
+    ) -> None:
+        """Run `body` for each row of the smallest of `searches`, with the row's first columns in `registers`."""
+        start = self.make_label()
+        end = self.make_label()
         self.emit(instructions.seek_best(cursor, searches) if searches[1:] else instructions.seek(cursor, searches[0]))
+        self._code.append(start)
+        self.emit(instructions.next_row(cursor, registers[0] if registers else 0, len(registers), end))
+        body()
+        self.emit(instructions.jump(start))
+        self._code.append(end)
+
+    def pad_with_nulls(self, registers: Iterable[Register], is_padded: Register, body: Label) -> None:
+        """Jump to the `body` of an outer join with its row of NULLs, and set the flag `is_padded`."""
+        for register in registers:
+            self.emit(instructions.copy(register, self.add_constant(None)))
+        self.emit(instructions.copy(is_padded, self.add_constant(1)))
+        self.emit(instructions.jump(body))
 
     def make_buffer(self) -> BufferId:
         """Return a new buffer, which is empty whenever execution passes this point."""
@@ -147,21 +173,22 @@ class Assembler:
         return buffer
 
     @contextmanager
-    def scan(self, buffer: BufferId, registers: list[Register]) -> Iterator[Label]:
-        """Run the block for each row of a buffer. The provided label continues with the next row."""
+    def scan(self, buffer: BufferId, registers: list[Register]) -> Iterator[None]:
+        """Run the block for each row of a buffer."""
         cursor = self.make_cursor()
         self.emit(instructions.scan(cursor, buffer))
         with self.skippable() as end:
             start = self.place(self.make_label())
             self.emit(instructions.next_buffered(cursor, registers, end))
-            yield start
+            yield
             self.emit(instructions.jump(start))
 
     def add_constant(self, value: Value) -> Register:
         key = literal_key(value)
-        if key not in self._constants:
-            self._constants[key] = self.allocate(), value
-        return self._constants[key][0]
+        if (register := self._constant_registers.get(key)) is None:
+            register = self._constant_registers[key] = self.allocate()
+            self._constants[register] = value
+        return register
 
     def make_variable(self, value: Value) -> Register:
         """Return a new register, which gets `value` whenever execution passes this point."""
@@ -175,11 +202,10 @@ class Assembler:
         return CallId(len(self._calls) - 1)
 
     def use_table(self, use: TableUse) -> None:
-        earlier = self._tables.get(use.table.id, use)
-        self.scanned_tables.update([use.table.id] if use.is_scanned else ())
-        self._tables[use.table.id] = TableUse(
-            use.table, False, earlier.is_fetched and use.is_fetched, earlier.has_terms or use.has_terms
-        )
+        if (earlier := self._tables.get(use.table.id)) is not None:
+            is_fetched = earlier.is_fetched and use.is_fetched
+            use = TableUse(use.table, is_fetched=is_fetched, has_terms=earlier.has_terms or use.has_terms)
+        self._tables[use.table.id] = use
 
     def offer_scans(self, avoided: set[int], scanned: set[int]) -> None:
         """Record that a candidate which scans some tables needs no scan of the `avoided` ones."""
@@ -200,21 +226,20 @@ class Assembler:
             "instructions": emitted,
             "labels": labels,
             "register_count": self._register_count,
-            "cursor_count": next(self._cursors),
+            "cursor_count": self.make_cursor(),
             "buffer_count": next(self._buffers),
-            "constants": [register for register, _ in self._constants.values()],
+            "constants": list(self._constants),
             "tables": list(placeholders.values()),
             "is_locking": self.is_locking,
             "found_rows": self.found_rows,
         }
-        constants = tuple([value for _, value in self._constants.values()])
         text = _TABLE_ID.sub(
             lambda found: f'"table": {placeholders.get(int(found[1]), found[1])}', _ENCODER.encode(code)
         )
         try:
             native = _native.Program(
                 text,
-                constants,
+                tuple(self._constants.values()),
                 list(map(load_collation, self._collations)),
                 describe_zone(self._zone),
                 list(map(_bind_if_pure, self._calls)),
@@ -227,17 +252,15 @@ class Assembler:
         uses = dict(self._tables)
         for at in self.scanned_tables:
             uses[at] = replace(uses[at], is_scanned=True, scanned_instead=self._scanned_instead.get(at, ()))
-        functions = tuple([one.stored for one in self._calls if isinstance(one, PythonFunction) and one.stored])
-        queries = [one for one in self._calls if isinstance(one, PythonFunction) and one.runs_query]
-        has_effects = any([one.stored is None or not one.stored.is_pure for one in queries])
-        return RowProgram(
-            native,
-            tuple(uses.values()),
-            tuple(self._calls),
-            self.needs_python,
-            functions=functions,
-            has_effects=has_effects,
-        )
+        functions = []
+        has_effects = False
+        for call in self._calls:
+            if isinstance(call, PythonFunction):
+                functions += [call.stored] if call.stored else []
+                has_effects |= call.runs_query and (call.stored is None or not call.stored.is_pure)
+        tables = tuple(uses.values())
+        calls = tuple(self._calls)
+        return RowProgram(native, tables, calls, self.needs_python, functions=tuple(functions), has_effects=has_effects)
 
 
 def describe_zone(zone: tzinfo) -> bytes | int:

@@ -14,7 +14,7 @@ from aurora_mysql.sql.bound_tree.groups import Groups, OrderTerm
 from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.sources import SuppliedSource
 from aurora_mysql.sql.lower.rows.choices import ChoiceCompiler
-from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
+from aurora_mysql.sql.lower.rows.compiler import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
 from aurora_mysql.sql.lower.rows.nodes import Accumulator, FrameBound, WindowCall
 from aurora_mysql.sql.plan.candidates import list_candidates
@@ -48,6 +48,8 @@ class BlockCompiler:
         self._first_order = whole_order if self._keeps_rows else self._input_order
         has_limit = select.limit is not None or (wanted is not None and select.offset is None)
         self._is_limited = self._keeps_rows and has_limit and not select.counts_all_rows
+        #: The number of terms of `_first_order` by which each plan returns its rows sorted.
+        self._sorted_terms: dict[BlockPlan, int] = {}
         self._plans = self._list_plans(reference)
         self._loops = LoopCompiler(compiler, self._plans, select.list_later_expressions())
         #: The registers that a stage must keep if it buffers its rows.
@@ -57,29 +59,34 @@ class BlockCompiler:
     def emit(self, consume: Consumer, *, counts_found_rows: bool = False) -> None:
         """Emit the block. With `counts_found_rows`, it sets the value of FOUND_ROWS()."""
         select, code = self._select, self._code
-        counter = code.make_variable(0) if select.limit or select.offset else None
+        if select.limit is None and select.offset is None:
+            self._build_stages()(partial(consume, self._compile_items))
+            return
+        counter = code.make_variable(0)
         if counts_found_rows and (select.offset or select.counts_all_rows):
             code.found_rows = counter
         first = None if select.offset is None else self._compiler.compile(select.offset)
         last = None if select.limit is None else self._compiler.compile(select.limit)
         if first is not None and last is not None:
             last = self._add_counts(first, last)
-        stops = last is not None and not select.counts_all_rows
-        self._wanted = last if stops else None if select.offset or select.counts_all_rows else self._wanted
-        if counter is not None and first is not None and self._can_skip_offset():
+        stop = self._wanted = None if select.counts_all_rows else last
+        if first is not None and self._can_skip_offset():
             self._loops.counted[self._plans[0].loops.loops[-1]] = counter, first
+
+        def jump_at(operator: ComparisonOperator, count: Register | None, label: Label) -> None:
+            if count is not None:
+                code.jump_when(counter, operator, count, label)
 
         def emit_row() -> None:
             with code.skippable() as next_row:
-                if counter is not None:
-                    code.emit(instructions.increment(counter, 1))
-                    self._jump_if(counter, "<=", first, next_row)
-                    self._jump_if(counter, ">", None if stops else last, next_row)
+                code.emit(instructions.increment(counter, 1))
+                jump_at("<=", first, next_row)
+                jump_at(">", last if select.counts_all_rows else None, next_row)
                 consume(self._compile_items)
-            self._jump_if(counter, ">=", last if stops else None, end)
+            jump_at(">=", stop, end)
 
         with code.skippable() as end:
-            self._jump_if(counter, ">=", last if stops else None, end)
+            jump_at(">=", stop, end)
             self._build_stages()(emit_row)
 
     def _compile_items(self) -> list[Register]:
@@ -95,24 +102,17 @@ class BlockCompiler:
         counts = [self._code.compute(instructions.call, opcodes.Convert.INT, [one], None) for one in (offset, limit)]
         return self._code.compute(instructions.call, opcodes.Arithmetic.add("unsigned"), counts, None)
 
-    def _jump_if(
-        self, left: Register | None, operator: ComparisonOperator, right: Register | None, label: Label
-    ) -> None:
-        if left is not None and right is not None:
-            self._code.emit(
-                instructions.jump_if("True", self._code.compute(instructions.compare, operator, left, right), label)
-            )
-
     def _list_plans(self, reference: BlockPlan) -> list[BlockPlan]:
-        compiler, select, reads = self._compiler, self._select, reference.loops.list_reads()
+        compiler, select = self._compiler, self._select
         if compiler.locks is None and (plan := plan_runs(select, reference, compiler.planner.dependencies)):
             return [plan]
-        if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source, _ in reads):
+        if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source in reference.roots):
             return [reference]
         find_inputs = partial(compiler.planner.dependencies.find_all, merged=compiler.merged)
         if VOLATILE in find_inputs(reference.loops.list_expressions()) or compiler.planner.dependencies.run_once:
             return [reference]
-        plans = list_candidates(compiler.planner, select, self._rate_stop, self._is_covering)
+        rate_stop = self._rate_stop if self._is_limited else None
+        plans = list_candidates(compiler.planner, select, rate_stop, self._is_covering)
         if any(lock.on_conflict == "Skip" or lock.only_matches for lock in (compiler.locks or {}).values()):
             # A sort would lock the rows beyond LIMIT, which other workers of a queue should get.
             plans = [one for one in plans if self._rate_stop(one) >= self._rate_stop(reference)] or [reference]
@@ -128,12 +128,17 @@ class BlockCompiler:
         used = [*self._select.list_later_expressions(), *planner.plan(self._select).loops.list_expressions()]
         return find_covering(loop, search, used, planner.dependencies, compiler.merged) is not None
 
+    def _count_sorted(self, plan: BlockPlan) -> int:
+        if plan not in self._sorted_terms:
+            self._sorted_terms[plan] = plan.count_sorted(self._first_order)
+        return self._sorted_terms[plan]
+
     def _can_skip_offset(self) -> bool:
         """Return True if the first rows of the innermost loop are those that OFFSET skips."""
         select, (plan, *others) = self._select, self._plans
         if others or not self._keeps_rows or select.having or select.distinct:
             return False
-        is_sorted = plan.count_sorted(self._first_order) == len(self._first_order)
+        is_sorted = self._count_sorted(plan) == len(self._first_order)
         return is_sorted and plan.count_one_row_loops() == len(plan.loops.loops) - 1
 
     def _rate_stop(self, plan: BlockPlan) -> int:
@@ -142,10 +147,11 @@ class BlockCompiler:
             return 0
         if self._compiler.locks is not None and any(one.search and one.search.tie_parts for one in plan.loops.loops):
             return 0  # a locking cursor has only one direction
-        first = plan.loops.loops[plan.count_one_row_loops() :][:1]
-        if any(len(search.scans) > 1 for loop in first for search in loop.searches):
-            return 0  # a union finds and locks all its keys first
-        if (sorted_terms := plan.count_sorted(self._first_order)) == len(self._first_order):
+        rest = plan.loops.loops[plan.count_one_row_loops() :]
+        for search in rest[0].searches if rest else ():
+            if len(search.scans) > 1:
+                return 0  # a union finds and locks all its keys first
+        if (sorted_terms := self._count_sorted(plan)) == len(self._first_order):
             return 2
         return int(sorted_terms > 0 and not self._select.having and not self._select.distinct)
 
@@ -179,17 +185,10 @@ class BlockCompiler:
     def _read(self, plan: BlockPlan, nest: Loops, body: Body, matches: Register | None = None) -> None:
         """Emit loops of a plan, and the stages that its early stop depends on. `matches` counts the loops' rows."""
         select, order, stops = self._select, self._first_order, self._rate_stop(plan)
-        sorted_terms = plan.count_sorted(order)
-
-        def emit_loops(inner: Body) -> None:
-            def emit_match() -> None:
-                if matches is not None:
-                    self._code.emit(instructions.increment(matches, 1))
-                inner()
-
-            self._loops.emit(nest, emit_match, self._wanted if stops else None)
-
-        stage: Stage = emit_loops
+        sorted_terms = self._count_sorted(plan)
+        stage: Stage = partial(self._loops.emit, nest, wanted=self._wanted if stops else None)
+        if matches is not None:
+            stage = partial(self._count_rows, stage, matches)
         if sorted_terms < len(order):
             if self._keeps_rows and plan.count_sorted(self._input_order) == len(self._input_order):
                 order = self._order
@@ -233,11 +232,11 @@ class BlockCompiler:
             keys = self._compiler.compile_all([term.key for term in terms])
             if count is not None:
                 with code.skippable() as is_needed:
-                    self._jump_if(count, "<", self._wanted, is_needed)
+                    if self._wanted is not None:
+                        code.jump_when(count, "<", self._wanted, is_needed)
                     for key, other in zip(keys, previous, strict=False):
-                        code.emit(
-                            instructions.jump_if("False", code.compute(instructions.compare, "<=>", key, other), end)
-                        )
+                        is_same = code.compute(instructions.compare, "<=>", key, other)
+                        code.emit(instructions.jump_if("False", is_same, end))
                 code.emit(instructions.increment(count, 1))
                 for key, other in zip(keys, previous, strict=False):
                     code.emit(instructions.copy(other, key))
@@ -248,12 +247,17 @@ class BlockCompiler:
         code.emit(instructions.sort(buffer, [(len(self._live) + at, term.descends) for at, term in enumerate(terms)]))
         self._replay(buffer, list(self._live), body)
 
+    def _count_rows(self, earlier: Stage, counter: Register, body: Body) -> None:
+        def count() -> None:
+            self._code.emit(instructions.increment(counter, 1))
+            body()
+
+        earlier(count)
+
     def _filter(self, earlier: Stage, body: Body) -> None:
         def test() -> None:
             self._remember(self._select.items)
-            with self._code.skippable() as end:
-                self._compiler.jump_unless(self._select.having, end)
-                body()
+            self._compiler.emit_if(self._select.having, body)
 
         earlier(test)
 
@@ -320,9 +324,8 @@ class BlockCompiler:
         compiler.known.update(zip(aggregates, results, strict=True))
         compiler.columns.update({(self._select.block, at): register for at, register in enumerate(totals)})
         self._live += [*totals, *results]
-        self._replay(
-            buffer, list(self._live), body if counter is None else partial(self._add_counted, aggregates, counter, body)
-        )
+        finish = body if counter is None else partial(self._add_counted, aggregates, counter, body)
+        self._replay(buffer, list(self._live), finish)
 
     def _add_counted(self, counts: Sequence[Accumulator], counter: Register, body: Body) -> None:
         """Add the rows that the cursor has only counted to each COUNT."""

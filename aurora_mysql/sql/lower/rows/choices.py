@@ -12,7 +12,7 @@ from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.relations import Source
 from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery
-from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.compiler import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
 from aurora_mysql.sql.plan.candidates import EarlyStop, add_alternatives
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
@@ -31,10 +31,10 @@ class ChoiceCompiler:
         self.shared = Loops(first.filters, first.loops[:start])
         self._nests = [Loops(loops=plan.loops.loops[start:]) for plan in candidates]
         self._probes: list[native.Search] = []
-        #: The numbers of each table's probes, by what they search.
-        self._numbers: dict[Source, dict[object, int]] = {source: {} for source, _ in self._nests[0].list_reads()}
-        #: The list of probes of each described loop, with the loop's table.
-        self._probe_lists: list[tuple[list[int], Source]] = []
+        #: The number of each probe, by what it searches.
+        self._numbers: dict[object, int] = {}
+        #: The numbers of each table's probes. All loops of a table share its list, to which later candidates add.
+        self._table_probes: dict[Source, list[int]] = {source: [] for source, _ in self._nests[0].list_reads()}
         self.matches = self._code.allocate()
 
     def emit(
@@ -51,8 +51,6 @@ class ChoiceCompiler:
         pairs = list(zip(self._candidates, self._nests, strict=True))
         with compiler.forgetting(), code.skippable() as end:
             described = [self._describe(nest, stops_early=bool(rate_stop(plan))) for plan, nest in pairs]
-            for probes, source in self._probe_lists:  # Only now have all candidates added their probes.
-                probes += self._numbers[source].values()
             choice: native.Choice = {
                 "probes": self._probes,
                 "candidates": described,
@@ -80,16 +78,14 @@ class ChoiceCompiler:
         self._code.emit(instructions.append(rows, list(live)))
         if wanted is not None:
             self._code.emit(instructions.increment(count, 1))
-            self._code.emit(
-                instructions.jump_if("True", self._code.compute(instructions.compare, ">=", count, wanted), end)
-            )
+            self._code.jump_when(count, ">=", wanted, end)
 
     def _describe(self, nest: Loops, *, stops_early: bool) -> native.Candidate:
         earlier = self._list_subquery_reads(nest.loops[0])
         loops: list[native.Loop] = [
             {
                 "table": source.table.id if isinstance(source, TableSource) else None,
-                "probes": self._reserve_probes(source),
+                "probes": self._table_probes.setdefault(source, []),
                 "reads": self._describe_reads(source, loop),
                 "subqueries": sum(isinstance(one, InQuery | Exists) for one in loop.filters),
                 "is_optional": loop not in nest.loops and (source, loop) not in earlier,
@@ -98,13 +94,6 @@ class ChoiceCompiler:
         ]
         start, end = self._code.make_label(), self._code.make_label()
         return {"start": start, "end": end, "loops": loops, "stops_early": stops_early and not earlier}
-
-    def _reserve_probes(self, source: Source) -> list[int]:
-        """Return an empty list, which :meth:`emit` fills with the numbers of all probes of `source`."""
-        self._numbers.setdefault(source, {})
-        probes: list[int] = []
-        self._probe_lists.append((probes, source))
-        return probes
 
     def _list_subquery_reads(self, loop: Loop) -> list[tuple[Source, Loop]]:
         """Return the loops of the subquery whose values `loop` searches, which cost as much as outer loops."""
@@ -123,9 +112,10 @@ class ChoiceCompiler:
     def _describe_search(self, source: TableSource, search: Search) -> native.Read | None:
         values = [value for one in search.restrictions for value in one.values]
         inputs = self._compiler.planner.dependencies.find_all(values, self._compiler.merged)
-        if not search.has_subquery and not any(owner in self._numbers for owner, _ in inputs):
-            number = self._numbers[source].setdefault((*search.index_names, *values), len(self._probes))
+        if not search.has_subquery and not any(owner in self._table_probes for owner, _ in inputs):
+            number = self._numbers.setdefault((source, *search.index_names, *values), len(self._probes))
             if number == len(self._probes):
+                self._table_probes[source].append(number)
                 self._probes += self._loops.compile_searches(source, [search], None)
             return {"Probe": number}
         if search.has_unique_keys:

@@ -68,7 +68,7 @@ class LockPlan:
             compiler = _RangeCompiler(self, opaque)
             try:
                 compiler.emit([self.query])
-                others = [source for source in self.locks if source not in compiler.searched]
+                others = [source for source in self.locks if source in compiler.failed or source not in compiler.done]
                 if not opaque or set(others) < set(whole):
                     program, whole = compiler.code.finish(), others
             except (NeedsDuckDB, RecursionError):
@@ -80,13 +80,8 @@ class LockPlan:
 
 
 def _list_tables(query: Query) -> set[Source]:
-    pending, seen, tables = list[Expr | Query]([query]), set[Expr | Query](), set[Source]()
-    while pending:
-        if (node := pending.pop()) not in seen:
-            seen.add(node)
-            pending += list_parts(node)
-            tables.update(list_sources(node.sources) if isinstance(node, Select) else ())
-    return tables
+    selects = [node for node in _walk([query], enters_queries=True) if isinstance(node, Select)]
+    return {source for select in selects for source in list_sources(select.sources)}
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -107,7 +102,7 @@ class _RangeCompiler:
     A search runs in the loop of another one only if it needs that one's columns.
 
     Attributes:
-        searched: the tables whose ranges the program locks wherever the query reads them.
+        done, failed: the tables of the searches that the program locks, and of those that it can't.
         failed_queries: the subqueries of the searches that could not be compiled.
     """
 
@@ -115,13 +110,9 @@ class _RangeCompiler:
         self.code = Assembler(plan.parameter_count, plan.context.zone)
         self._compiler = make_compiler(self.code, AccessPlanner(Dependencies(opaque=opaque)), plan.context)
         self._compiler.locks, self._compiler.keeps_order = plan.locks, False
-        self._done: set[TableSource] = set()
-        self._failed: set[TableSource] = set()
+        self.done: set[TableSource] = set()
+        self.failed: set[TableSource] = set()
         self.failed_queries: set[Query] = set()
-
-    @property
-    def searched(self) -> set[TableSource]:
-        return self._done - self._failed
 
     def emit(self, steps: Sequence[_Read | Query]) -> None:
         pending = list(steps)
@@ -167,32 +158,27 @@ class _RangeCompiler:
         code, compiler, source = self.code, self._compiler, read.source
         width = max([0, *(at + 1 for step in dependents for owner, at in self._find_inputs(step) if owner is source)])
         if not width and (compiler.locks or {})[source].mode is None:
-            self._done.add(source)
+            self.done.add(source)
             return
         search = self._try_compile(read, width) if width or read.searches[0].is_restricted else None
-        (self._failed if search is None else self._done).add(source)
+        (self.failed if search is None else self.done).add(source)
         if search is None:
             self.emit(dependents)
             return
         cursor, registers, is_padded = code.make_cursor(), code.allocate_list(width), code.make_variable(0)
-        columns, compiler.columns = (
-            compiler.columns,
-            compiler.columns | {(source, at): one for at, one in enumerate(registers)},
-        )
-        code.seek(cursor, search)
-        with code.skippable() as end:
-            start, body = code.place(code.make_label()), code.make_label()
-            code.emit(instructions.next_row(cursor, registers[0] if registers else 0, width, end))
+        columns = compiler.columns
+        compiler.columns = columns | {(source, at): one for at, one in enumerate(registers)}
+        body = code.make_label()
+
+        def emit_dependents() -> None:
             code.place(body)
             self.emit(dependents)
-            code.emit(instructions.jump(start))
+
+        code.read_rows(cursor, search, registers, emit_dependents)
         if read.is_optional and width:
             with code.skippable() as end:
                 code.emit(instructions.jump_if("True", is_padded, end))
-                for register in registers:
-                    code.emit(instructions.copy(register, code.add_constant(None)))
-                code.emit(instructions.copy(is_padded, code.add_constant(1)))
-                code.emit(instructions.jump(body))
+                code.pad_with_nulls(registers, is_padded, body)
         compiler.columns = columns
 
     def _try_compile(self, read: _Read, width: int) -> list[native.Search] | None:
@@ -218,13 +204,15 @@ def _list_reads(loops: Loops, *, is_optional: bool) -> Iterator[_Read]:
 
 def _list_queries(nodes: Iterable[Expr | Query]) -> list[Query]:
     """Return the outermost queries in some nodes."""
-    pending, seen, queries = list(nodes)[::-1], set[Expr | Query](), list[Query]()
+    return [node for node in _walk(nodes, enters_queries=False) if isinstance(node, Query)]
+
+
+def _walk(nodes: Iterable[Expr | Query], *, enters_queries: bool) -> Iterator[Expr | Query]:
+    """Yield each of `nodes` and of their parts once, in the order of the statement."""
+    pending, seen = list(nodes)[::-1], set[Expr | Query]()
     while pending:
-        if (node := pending.pop()) in seen:
-            continue
-        seen.add(node)
-        if isinstance(node, Query):
-            queries.append(node)
-        else:
-            pending += reversed(list(list_parts(node)))
-    return queries
+        if (node := pending.pop()) not in seen:
+            seen.add(node)
+            yield node
+            if enters_queries or isinstance(node, Expr):
+                pending += reversed(list(list_parts(node)))

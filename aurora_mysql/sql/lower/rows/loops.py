@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -15,7 +16,7 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, SuppliedSource, TableSource
-from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.compiler import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower.rows.searches import compile_search, describe_reading
 from aurora_mysql.sql.plan.catalog_reads import HashKey, list_hash_keys
@@ -46,8 +47,13 @@ class LoopCompiler:
     def __init__(self, compiler: ExpressionCompiler, plans: Sequence[BlockPlan], later: Sequence[Expr]) -> None:
         self._compiler, self._code = compiler, compiler.code
         kept = compiler.planner.dependencies.find_all(later, compiler.merged)
-        evaluated = [one for plan in plans for one in plan.loops.list_expressions()]
-        used = kept | compiler.planner.dependencies.find_all(evaluated, compiler.merged)
+        evaluated: list[Expr | Query] = []
+        for plan in plans:
+            evaluated += plan.loops.list_expressions()
+        #: The positions of the columns that the block reads.
+        self._used: dict[object, set[int]] = defaultdict(set)
+        for owner, position in kept | compiler.planner.dependencies.find_all(evaluated, compiler.merged):
+            self._used[owner].add(position)
         self._evaluated = [*later, *evaluated]
         self.counted: dict[Loop, native.Counted] = {}
         self._registers: dict[Source, list[Register]] = {}
@@ -57,7 +63,7 @@ class LoopCompiler:
                 continue
             if not isinstance(source, TableSource | DerivedSource | SuppliedSource):
                 raise NeedsDuckDB
-            positions: Sequence[int] = range(1 + max([at for owner, at in used if owner is source], default=-1))
+            positions: Sequence[int] = range(1 + max(self._used[source], default=-1))
             if isinstance(source, DerivedSource | SuppliedSource):
                 positions = [ROW_NUMBER, *range(max(source.width, len(positions)))]
             self._registers[source] = self._code.allocate_list(len(positions))
@@ -88,7 +94,9 @@ class LoopCompiler:
 
     def _add_reading(self, loop: Loop, search: Search, described: native.Search) -> None:
         planner, merged, (scan,) = self._compiler.planner, self._compiler.merged, described["scans"]
-        covering = find_covering(loop, search, self._evaluated, planner.dependencies, merged)
+        covering = None
+        if self._used[loop.source].issubset(search.index.positions):
+            covering = find_covering(loop, search, self._evaluated, planner.dependencies, merged)
         can_count = loop in self.counted and list_implied(loop, search, merged).issuperset(loop.filters)
         described["reading"] = describe_reading(search, scan, covering, self.counted[loop] if can_count else None)
         scan["ranges"][0]["skips_nulls"] = bool(list_null_rejections(loop, search, merged))
@@ -104,9 +112,7 @@ class LoopCompiler:
         return not any(owner in self._registers for owner, _ in inputs)
 
     def _emit_nest(self, nest: Loops, body: Body, wanted: Register | None) -> None:
-        with self._code.skippable() as end:
-            self._compiler.jump_unless(nest.filters, end)
-            self._emit_loops(nest.loops, body, wanted)
+        self._compiler.emit_if(nest.filters, partial(self._emit_loops, nest.loops, body, wanted))
 
     def _emit_loops(self, loops: Sequence[Loop], body: Body, wanted: Register | None) -> None:
         if not loops:
@@ -130,13 +136,14 @@ class LoopCompiler:
         def emit_rest() -> None:
             was_repeated = compiler.is_repeated
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
-            with code.skippable() as end:
-                compiler.jump_unless(filters, end)
-                for key in keys:
-                    compiler.known.pop(key, None)
-                if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):
-                    code.emit(instructions.lock_match(cursor, end))
-                self._emit_loops(loops[1:], body, wanted)
+            end = code.make_label()
+            compiler.jump_unless(filters, end)
+            for key in keys:
+                compiler.known.pop(key, None)
+            if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):
+                code.emit(instructions.lock_match(cursor, end))
+            self._emit_loops(loops[1:], body, wanted)
+            code.place(end)
             compiler.is_repeated = was_repeated
 
         if loop.optional is not None:
@@ -145,35 +152,29 @@ class LoopCompiler:
         elif isinstance(loop.source, CurrentRow):
             emit_rest()
         elif isinstance(loop.source, TableSource) and cursor is not None:
-            registers = self._registers[loop.source]
-            with compiler.forgetting():
-                searches = self.compile_searches(loop.source, loop.searches, wanted)
+            known = compiler.known
+            compiler.known = dict(known)  # the searched values are known only within the searches
+            searches = self.compile_searches(loop.source, loop.searches, wanted)
+            compiler.known = known
             for search, described in zip(loop.searches, searches, strict=True):
                 if compiler.locks is None and reads_entries(search):
                     self._add_reading(loop, search, described)
-            code.seek(cursor, searches)
             if compiler.planner.compiled is not None:
                 compiler.planner.compiled.loops[cursor] = loop
-            with code.skippable() as end:
-                start = code.place(code.make_label())
-                code.emit(instructions.next_row(cursor, registers[0] if registers else 0, len(registers), end))
-                emit_rest()
-                code.emit(instructions.jump(start))
+            code.read_rows(cursor, searches, self._registers[loop.source], emit_rest)
         elif isinstance(loop.source, DerivedSource | SuppliedSource) and hash_keys:
-            rows = self.filled[loop.source] if loop.source in self.filled else self._fill(loop.source, loop.query)
             registers = self._registers[loop.source]
-            with code.scan(self._find_matches(rows, registers, hash_keys), registers):
+            with code.scan(self._find_matches(self._fill(loop.source, loop.query), registers, hash_keys), registers):
                 emit_rest()
         elif isinstance(loop.source, DerivedSource | SuppliedSource):
             number, *registers = self._registers[loop.source]
             code.emit(instructions.copy(number, code.add_constant(0)))
             start, earlier = code.place(code.make_label()), code.compute(instructions.copy, number)
-            rows = self.filled[loop.source] if loop.source in self.filled else self._fill(loop.source, loop.query)
-            with code.scan(rows, registers):
+            with code.scan(self._fill(loop.source, loop.query), registers):
                 code.emit(instructions.increment(number, 1))
                 emit_rest()
             if isinstance(loop.source, SuppliedSource) and loop.source.is_batched:
-                code.emit(instructions.jump_if("True", code.compute(instructions.compare, ">", number, earlier), start))
+                code.jump_when(number, ">", earlier, start)
         else:
             raise NeedsDuckDB
 
@@ -207,6 +208,8 @@ class LoopCompiler:
 
     def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> BufferId:
         compiler, code = self._compiler, self._code
+        if source in self.filled:
+            return self.filled[source]
         if isinstance(source, DerivedSource):
             inputs = compiler.planner.dependencies.find(source.query)
             if compiler.planner.dependencies.is_constant_with_effects(source.query):
@@ -218,9 +221,7 @@ class LoopCompiler:
         with nullcontext() if may_change else code.once():
             buffer = code.make_buffer()
             if isinstance(source, DerivedSource):
-                compiler.emit_query(
-                    query or source.query, lambda compile_row: code.emit(instructions.append(buffer, compile_row()))
-                )
+                compiler.append_rows(query or source.query, buffer)
             else:
                 code.needs_python = True
                 code.emit(instructions.load(buffer, code.add_call(source.load), compiler.compile_all(source.arguments)))
@@ -244,7 +245,5 @@ class LoopCompiler:
         with code.skippable() as end:
             self._emit_nest(nest, partial(emit_match, end), wanted)
             code.emit(instructions.jump_if("True", has_row, end))
-            for register in (one for source, _ in nest.list_reads() for one in self._registers.get(source, ())):
-                code.emit(instructions.copy(register, code.add_constant(None)))
-            code.emit(instructions.copy(is_padded, code.add_constant(1)))
-            code.emit(instructions.jump(body_start))
+            registers = [one for source, _ in nest.list_reads() for one in self._registers.get(source, ())]
+            code.pad_with_nulls(registers, is_padded, body_start)

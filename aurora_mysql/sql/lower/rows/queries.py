@@ -8,18 +8,19 @@ from functools import partial
 
 from aurora_mysql.core.programs import instructions, opcodes
 from aurora_mysql.core.programs.operands import BufferId, Register
-from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.errors import ER
 from aurora_mysql.sql.bound_tree.calls import Cast
 from aurora_mysql.sql.bound_tree.conversions import make_equality_key
 from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, RepeatedParameter
-from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.bound_tree.queries import Recursion, RepeatedQuery, Select, SetOperation
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, SuppliedSource, TableSource, list_sources
 from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler
 from aurora_mysql.sql.lower.rows.blocks import BlockCompiler
+from aurora_mysql.sql.lower.rows.compiler import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.expansion import RowContext
-from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
+from aurora_mysql.sql.lower.rows.expressions import HANDLERS
+from aurora_mysql.sql.lower.rows.nodes import failure
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.single_node import can_compute_alone
 from aurora_mysql.sql.plan.dependencies import Input
@@ -35,7 +36,7 @@ def make_compiler(
     code: Assembler, planner: AccessPlanner, context: RowContext, fallbacks: Iterable[Expr] = ()
 ) -> ExpressionCompiler:
     """Return a compiler that lets DuckDB compute the written nodes `fallbacks` for the values at which they fail."""
-    compiler = ExpressionCompiler(code, planner, context, _emit_query)
+    compiler = ExpressionCompiler(code, planner, context, HANDLERS, _emit_query)
     compiler.fallbacks = {e: e for e in fallbacks if can_compute_alone(e)}
     return compiler
 
@@ -45,11 +46,9 @@ def _emit_query(
 ) -> None:
     # A query can be compiled again while its earlier registers are in use, as a CTE with two readers is.
     outer = compiler.columns, compiler.known, compiler.merged
-    compiler.columns, compiler.known, compiler.merged = (
-        dict(compiler.columns),
-        dict(compiler.known),
-        dict(compiler.merged),
-    )
+    compiler.columns = dict(compiler.columns)
+    compiler.known = dict(compiler.known)
+    compiler.merged = dict(compiler.merged)
     if isinstance(query, Select):
         BlockCompiler(compiler, query, wanted).emit(consume, counts_found_rows=is_top)
     elif isinstance(query, SetOperation):
@@ -117,10 +116,7 @@ def _emit_set_operation(compiler: ExpressionCompiler, query: SetOperation, consu
 
 def _emit_recursion(compiler: ExpressionCompiler, query: Recursion, consume: Consumer) -> None:
     code, queue = compiler.code, compiler.code.make_buffer()
-    depth, max_depth = code.make_variable(0), query.max_depth
-
-    def refuse_depth(_: Run) -> None:
-        raise mysql_error(ER.CTE_MAX_RECURSION_DEPTH, max_depth + 1)
+    depth = code.make_variable(0)
 
     def add(compile_row: _Row) -> None:
         row = compile_row()
@@ -128,9 +124,9 @@ def _emit_recursion(compiler: ExpressionCompiler, query: Recursion, consume: Con
             if query.is_distinct:
                 code.emit(instructions.jump_if("True", _count(compiler, queue, query, row, 1), end))
             code.emit(instructions.append(queue, [*row, depth]))
-            is_too_deep = code.compute(instructions.compare, ">=", depth, code.add_constant(max(max_depth, 1)))
+            is_too_deep = code.compute(instructions.compare, ">=", depth, code.add_constant(max(query.max_depth, 1)))
             code.emit(instructions.jump_if("NotTrue", is_too_deep, end))
-            compiler.request(PythonFunction(refuse_depth))
+            compiler.request(failure(ER.CTE_MAX_RECURSION_DEPTH, query.max_depth + 1))
 
     _emit_query(compiler, query.seed, add)
     registers = code.allocate_list(len(query.columns))
@@ -188,8 +184,11 @@ def _has_total_order(query: Query, planner: AccessPlanner) -> bool:
     if not isinstance(query, Select) or query.sources is None or query.groups or query.distinct or query.windows:
         return False
     plan = planner.plan(query)
-    searches = [loop.search for _, loop in plan.loops.list_reads()]
-    return not plan.merged and all(one and (one.is_restricted or query.order or len(searches) == 1) for one in searches)
+    reads = plan.loops.list_reads()
+    for _, loop in reads:
+        if loop.search is None or not (loop.search.is_restricted or query.order or len(reads) == 1):
+            return False
+    return not plan.merged
 
 
 def compile_function(

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 from operator import attrgetter
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
 from aurora_mysql.core.programs.operands import Register
 from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.lower.rows.assembler import Assembler
-from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.compiler import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import SuppliedSearch, TableUse
 from aurora_mysql.sql.plan.covering import Covering
-from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes
+from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.restrictions import Restriction
 from aurora_mysql.sql.plan.searches import InvertedScan, Range, Search
@@ -28,10 +28,8 @@ def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, i
     for position in positions:
         name = table.columns[position].type.collation
         collation = code.add_collation(name) if name and needs_collation_key(table.columns[position]) else None
-        is_part_sorted = is_sorted and collation is not None
-        parts.append(
-            {"position": position, "kind": kinds[position], "collation": collation, "is_sorted": is_part_sorted}
-        )
+        by_sort_key = is_sorted and collation is not None
+        parts.append({"position": position, "kind": kinds[position], "collation": collation, "is_sorted": by_sort_key})
     return parts
 
 
@@ -48,17 +46,14 @@ def describe_index(
 
 
 def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> native.Choices:
-    code = compiler.code
     if restriction.repeated is not None:
         keys, number = restriction.repeated
         return {"Column": native.BufferColumn(compiler.repetitions.list_values(keys), number)}
     if restriction.list_index is not None:
         return {"Buffer": compiler.load_list(restriction.list_index)}
     if restriction.query is not None:
-        buffer = code.make_buffer()
-        compiler.emit_query(
-            restriction.query, lambda compile_row: code.emit(instructions.append(buffer, compile_row()))
-        )
+        buffer = compiler.code.make_buffer()
+        compiler.append_rows(restriction.query, buffer)
         return {"Buffer": buffer}
     values = compiler.compile_all(restriction.values)
     return {"NullSafe": values[0]} if restriction.role == "null_safe" else {"Values": values}
@@ -66,7 +61,7 @@ def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> 
 
 def _compile_range(compiler: ExpressionCompiler, searched: Range) -> native.Range:
     skips_nulls = searched.low is not None and not searched.low.values
-    described: native.Range = {"prefix": [_compile_choices(compiler, one) for one in searched.prefix]}
+    described: native.Range = {"prefix": list(map(partial(_compile_choices, compiler), searched.prefix))}
     if searched.low is not None and not skips_nulls:
         described["low"] = compiler.compile(searched.low.values[0]), searched.low.is_included
     if searched.high is not None:
@@ -75,15 +70,6 @@ def _compile_range(compiler: ExpressionCompiler, searched: Range) -> native.Rang
     described["is_inequality"] = any(map(attrgetter("is_inequality"), searched.restrictions))
     described["starts_with"] = compiler.compile(searched.starts_with.values[0]) if searched.starts_with else None
     return described
-
-
-def _compile_scan(
-    compiler: ExpressionCompiler, table: Table, index: TableIndex, ranges: Iterable[Range]
-) -> native.IndexScan:
-    return {
-        "index": describe_index(compiler.code, table, index.number, index.positions, is_sorted=index.number > 0),
-        "ranges": [_compile_range(compiler, one) for one in ranges],
-    }
 
 
 def _compile_inverted(compiler: ExpressionCompiler, table: Table, scan: InvertedScan) -> native.InvertedScan:
@@ -98,9 +84,9 @@ def _compile_inverted(compiler: ExpressionCompiler, table: Table, scan: Inverted
     }
 
 
-def is_key_lookup(search: Search) -> bool:
-    """Return True if the search gives one primary key, in values that have the types of its columns."""
-    if not (search.is_one_row and search.index.is_primary and search.only_range):
+def _has_key_types(search: Search) -> bool:
+    """Return True if the search has one range, in values that have the types of the key's columns."""
+    if search.only_range is None:
         return False
     kinds = describe_indexes(search.table).layout.kinds
     wanted = {"int": ("int", "uint"), "unsigned": ("int", "uint"), "text": ("string",), "bytes": ("binary",)}
@@ -111,11 +97,16 @@ def compile_search(
     compiler: ExpressionCompiler, source: TableSource, search: Search, wanted: Register | None, width: int
 ) -> native.Search:
     """Emit the instructions for the searched values, and return the operand of `Seek`. `width` columns are read."""
-    code, is_fetched = compiler.code, is_key_lookup(search)
-    scans = [_compile_scan(compiler, search.table, *scan) for scan in search.scans]
-    inverted = [_compile_inverted(compiler, search.table, scan) for scan in search.inverted]
-    is_scanned = not search.is_restricted and wanted is None and search.needed == "All"
-    code.use_table(TableUse(search.table, is_scanned, is_fetched, bool(inverted)))
+    code = compiler.code
+    is_fetched = search.is_one_row and search.index.is_primary and _has_key_types(search)
+    scans: list[native.IndexScan] = []
+    for index, ranges in search.scans:
+        parts = describe_index(code, search.table, index.number, index.positions, is_sorted=index.number > 0)
+        scans.append({"index": parts, "ranges": list(map(partial(_compile_range, compiler), ranges))})
+    inverted = list(map(partial(_compile_inverted, compiler, search.table), search.inverted))
+    code.use_table(TableUse(search.table, is_fetched=is_fetched, has_terms=bool(inverted)))
+    if not search.is_restricted and wanted is None and search.needed == "All":
+        code.scanned_tables.add(search.table.id)
     described: native.Search = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
     if search.tie_parts:
         described["tie_parts"] = search.tie_parts
