@@ -40,17 +40,14 @@ def contains_aggregate(node: exp.Expression) -> bool:
     if type(node) is exp.Alias:
         return contains_aggregate(node.this)
     if isinstance(node, exp.Window):
-        inner = node.this
-        children = [c for c in inner.iter_expressions()] + [c for c in node.iter_expressions() if c is not inner]
-        return any(contains_aggregate(c) for c in children)
-    if is_aggregate(node):
-        return True
-    return any(contains_aggregate(c) for c in node.iter_expressions())
+        clauses = [part for part in node.iter_expressions() if part is not node.this]
+        return any(map(contains_aggregate, [*node.this.iter_expressions(), *clauses]))
+    return is_aggregate(node) or any(map(contains_aggregate, node.iter_expressions()))
 
 
 def contains_window(node: exp.Expression) -> bool:
-    if isinstance(node, exp.Window):
-        return True
     if isinstance(node, _WITHOUT_OWN_CALLS):
         return False
-    return any(contains_window(c) for c in node.iter_expressions())
+    if type(node) is exp.Alias:
+        return contains_window(node.this)
+    return isinstance(node, exp.Window) or any(map(contains_window, node.iter_expressions()))

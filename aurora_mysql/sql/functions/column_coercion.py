@@ -79,7 +79,7 @@ def _may_be_enum_or_json(node: exp.Expression) -> bool:
         function = find_function(inner)
         if function is not None and function.passes_argument:
             return any(map(_may_be_enum_or_json, inner.expressions))
-        return function is None or function.names[0].startswith("json_")
+        return function is None or function.name.startswith("json_")
     if isinstance(inner, exp.Case):
         return any(map(_may_be_enum_or_json, (*inner.args["ifs"], inner.args.get("default") or exp.Null())))
     if isinstance(inner, exp.If):

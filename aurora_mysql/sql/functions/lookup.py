@@ -26,7 +26,7 @@ def is_builtin(name: str) -> bool:
     return name in FUNCTIONS or name in _CALL_LIKE_KEYWORDS or is_aggregate_name(name)
 
 
-_UNKNOWN = Function(names=())
+_UNKNOWN = Function("")
 
 
 def get_properties(name: str) -> Function:
@@ -37,7 +37,7 @@ def get_properties(name: str) -> Function:
 def printed_name(name: str) -> str:
     """Return the name under which MySQL prints the built-in function `name` (lower case) in a view definition."""
     function = FUNCTIONS.get(name)
-    return AGGREGATE_SYNONYMS.get(name, name) if function is None else function.names[0]
+    return AGGREGATE_SYNONYMS.get(name, name) if function is None else function.name
 
 
 def is_volatile_call(node: exp.Expression) -> bool:
@@ -48,5 +48,4 @@ def is_volatile_call(node: exp.Expression) -> bool:
 
 def volatility_of(name: str, argument_count: int) -> Volatility:
     """Return the volatility of a call. It is IMMUTABLE if `name` is not a built-in scalar function."""
-    function = FUNCTIONS.get(name.lower())
-    return Volatility.IMMUTABLE if function is None else function.volatility_with(argument_count)
+    return get_properties(name.lower()).volatility_with(argument_count)

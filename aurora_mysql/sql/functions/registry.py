@@ -7,10 +7,10 @@ To add a function, write it in Python in the module for its theme in `scalar/`:
 
 DuckDB then calls the UDF `my_substring_index`, which is registered from the same Python function, and the row executor
 calls the function directly. Python defaults make arguments optional. A call costs microseconds per row, so common
-functions also have an `opcode` of the row executor and an `sql` template. `declare` adds a function without a body.
+functions also have an `opcode` of the row executor and an `sql` template. A function need not have a body.
 
 Other modules read the fields of `Function` instead of keeping lists of function names.
-What a declaration can't express follows it, as a rule under the function's first name: `@binds_call` checks a call,
+What a declaration can't express follows it, as a rule under the function's name: `@binds_call` checks a call,
 `@defines` serves both lowerings, and `@row_rule` and `@lowers_call` each serve one.
 
 Look entries up through `builtins`, which imports every theme.
@@ -23,24 +23,18 @@ import inspect
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import chain, cycle
-from typing import NamedTuple, TypedDict, TypeVar, Unpack
+from typing import NamedTuple, ParamSpec, TypeVar
 
 from sqlglot import exp
 
 from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.functions.parameters import Implicit, Parameter
+from aurora_mysql.sql.functions.parameters import STRING, Implicit, Parameter
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.column_rules import (
-    Arguments,
-    ColumnRules,
-    LengthRule,
-    Nullable,
-    ResultCharset,
-    ResultSource,
-)
+from aurora_mysql.sql.type_rules.column_rules import Arguments, ColumnRules, Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 from aurora_mysql.sql.udf.registry import udf
@@ -78,6 +72,8 @@ ByName = bool | tuple[str, ...]
 ReturnRule = Callable[[Sequence[Typed]], SqlType]
 
 _Rule = TypeVar("_Rule")
+_Body = TypeVar("_Body", bound=Callable[..., Value])
+_Fields = ParamSpec("_Fields")
 
 
 def string_like(sources: slice) -> ReturnRule:
@@ -112,10 +108,12 @@ def unbounded_length(_: Arguments) -> int:
 class Function(ColumnRules):
     """One built-in function. Its base class has the nullability, length and character set of a result column."""
 
-    #: Lower case. View definitions print the first name.
-    names: tuple[str, ...]
-    min_args: int = 0
-    max_args: int = UNLIMITED
+    #: Lower case. View definitions print this name, and rules are registered under it.
+    name: str = field(kw_only=False)
+    aliases: tuple[str, ...] = ()
+    #: The number of arguments, or their minimum and maximum. By default a call has `args`, of which those with Python
+    #: defaults are optional, and then `rest` at least once.
+    arity: int | tuple[int, int] | None = None
     #: The parameters, followed by those that repeat in a variadic function, and by the implicit ones.
     args: tuple[Parameter, ...] = ()
     rest: tuple[Parameter, ...] = ()
@@ -194,8 +192,38 @@ class Function(ColumnRules):
     sql: str | None = None
     #: The name under which DuckDB calls `evaluate`. Old writers send these names to new readers, so never change one.
     udf: str | None = None
+    #: False if the DuckDB hook covers all arguments.
+    has_udf: bool = True
+
+    #: The name, followed by the aliases.
+    names: tuple[str, ...] = field(init=False)
+    min_args: int = field(init=False)
+    max_args: int = field(init=False)
     #: The default arguments for the last of `args`.
-    defaults: tuple[str | bytes | int, ...] = ()
+    defaults: tuple[str | bytes | int, ...] = field(init=False, default=())
+
+    def __post_init__(self) -> None:
+        self.names = self.name, *self.aliases
+        arity = self.arity
+        if arity is None:
+            arity = (len(self.args) + len(self.rest), UNLIMITED) if self.rest else len(self.args)
+        self.min_args, self.max_args = (arity, arity) if isinstance(arity, int) else arity
+
+    def __call__(self, body: _Body) -> _Body:
+        """Make the decorated function the Python body. Without an `sql` template, it is also the UDF `my_<name>`."""
+        self.evaluate = body
+        declared = list(inspect.signature(body).parameters.values())[: len(self.args)]
+        self.defaults = tuple(p.default for p in declared if p.default is not p.empty)
+        if self.arity is None:
+            self.min_args -= len(self.defaults)
+        if self.udf is None and self.has_udf and self.sql is None:
+            self.udf = f"my_{self.name}"
+        if self.udf is not None:
+            parameters = None if self.rest else [parameter.duckdb_type for parameter in self.args + self.implicit]
+            result = types.duckdb_type(self.result_type([Operand(types.STRING)] * len(self.args)))
+            is_volatile = self.volatility is Volatility.VOLATILE
+            udf(self.udf, parameters, result, nulls=self.handles_null, volatile=is_volatile)(body)
+        return body
 
     def accepts(self, count: int) -> bool:
         """Return True if a call may have `count` arguments."""
@@ -226,7 +254,7 @@ class Function(ColumnRules):
 
 
 class Rules(dict[str, _Rule]):
-    """Rules of one kind, by the first names of their functions. `@rules("name", ...)` adds one."""
+    """Rules of one kind, by the names of their functions. `@rules("name", ...)` adds one."""
 
     def __call__(self, *names: str) -> Callable[[_Rule], _Rule]:
         def add(rule: _Rule) -> _Rule:
@@ -242,124 +270,32 @@ FUNCTIONS: dict[str, Function] = {}
 SYNTAX_FUNCTIONS: dict[type[exp.Expression], Function] = {}
 
 
-def register(function: Function) -> Function:
-    for name in function.names:
-        assert name not in FUNCTIONS, f"{name} is defined twice"
-        FUNCTIONS[name] = function
-    SYNTAX_FUNCTIONS.update(dict.fromkeys(function.syntax, function))
-    return function
+def _add_registration(make: Callable[_Fields, Function]) -> Callable[_Fields, Function]:
+    """Return a function with the typed parameters of `make`, which also registers the result."""
+
+    def register(*args: _Fields.args, **kwargs: _Fields.kwargs) -> Function:
+        function = make(*args, **kwargs)
+        for name in function.names:
+            assert name not in FUNCTIONS, f"{name} is defined twice"
+            FUNCTIONS[name] = function
+        SYNTAX_FUNCTIONS.update(dict.fromkeys(function.syntax, function))
+        return function
+
+    return register
 
 
-class CommonProperties(TypedDict, total=False):
-    """The fields of `Function` that every kind of declaration passes on."""
-
-    rest: tuple[Parameter, ...]
-    syntax: Mapping[type[exp.Expression], tuple[str, ...]]
-    pins: slice | Callable[[Sequence[Expr]], Sequence[Typed]] | None
-    max_length: int | LengthRule | None
-    nullable: Nullable
-    length_argument: int | None
-    source: ResultSource
-    shifts_date: bool
-    display_width: int | None
-    charset: ResultCharset
-    is_keyword: ByName
-    needs_writer: bool
-    needs_constants: bool
-    unifies_types: bool
-    refuses_geometry: bool
-    documents: slice | None
-    may_be_long: bool | Callable[[Sequence[Typed]], bool]
-    passes_argument: bool
-    compares: slice | None
-    joins: slice | None
-    combines: slice | None
-    converts: Conversion | None
-    bytewise: slice | None
-    keeps_binary: bool
-    keeps_characters: bool
-    inspects_string: bool
-    generated_column_exception: bool
-    is_random: bool
-    is_replication_safe: bool
-    reads_time_zone: bool
-    warns_as_check: ByName
-    allowed_in_default: bool
-    is_lazy: bool
-    folds: ByName
-    handles_null: bool
-    slow: bool
-    opcode: Opcode | None
-    sql: str | None
-    udf: str | None
-
-
-class BuiltinProperties(CommonProperties, total=False):
-    min_args: int
-    max_args: int
-    returns: SqlType | ReturnRule | None
-    volatility: Volatility | Callable[[int], Volatility]
-
-
-class DeclaredProperties(CommonProperties, total=False):
-    args: tuple[Parameter, ...]
-    is_special: bool
-    returns: SqlType | ReturnRule | None
-    volatility: Volatility | Callable[[int], Volatility]
-
-
-def builtin(
-    *names: str,
-    args: tuple[Parameter | Implicit, ...] = (),
-    has_udf: bool = True,
-    **properties: Unpack[BuiltinProperties],
-) -> Callable[[Callable[..., Value]], Function]:
-    """Register the decorated Python function as a SQL function. `properties` are fields of `Function`.
-
-    It also becomes a UDF, named `my_<first name>` by default, unless an `sql` template covers all arguments or
-    `has_udf` is False because the DuckDB hook does.
-    """
-
-    def decorate(evaluate: Callable[..., Value]) -> Function:
-        explicit = tuple(parameter for parameter in args if isinstance(parameter, Parameter))
-        implicit = tuple(parameter for parameter in args if isinstance(parameter, Implicit))
-        declared = list(inspect.signature(evaluate).parameters.values())[: len(explicit)]
-        defaults = tuple(p.default for p in declared if p.default is not p.empty)
-        properties.setdefault("min_args", len(explicit) - len(defaults))
-        properties.setdefault("max_args", UNLIMITED if "rest" in properties else len(explicit))
-        if has_udf and "sql" not in properties:
-            properties.setdefault("udf", f"my_{names[0]}")
-        function = Function(
-            names=names, args=explicit, implicit=implicit, defaults=defaults, evaluate=evaluate, **properties
-        )
-        if function.udf is not None:
-            udf(
-                function.udf,
-                None if function.rest else [parameter.duckdb_type for parameter in args],
-                types.duckdb_type(function.result_type([Operand(types.STRING)] * len(explicit))),
-                nulls=function.handles_null,
-                volatile=function.volatility is Volatility.VOLATILE,
-            )(evaluate)
-        return register(function)
-
-    return decorate
-
-
-def declare(
-    *names: str, arity: int | tuple[int, int] | None = None, **properties: Unpack[DeclaredProperties]
-) -> Function:
-    """Register a function without a Python body. `properties` are fields of `Function`.
-
-    `arity` is the number of arguments, or their minimum and maximum. The default is the number of `args`.
-    """
-    arity = len(properties["args"]) if arity is None else arity
-    low, high = (arity, arity) if isinstance(arity, int) else arity
-    return register(Function(names=names, min_args=low, max_args=high, **properties))
-
-
-def special(
-    *names: str, arity: int | tuple[int, int] = (0, UNLIMITED), **properties: Unpack[DeclaredProperties]
-) -> Function:
-    """Register a function whose arguments are not all expressions."""
-    properties["is_special"] = True
-    return declare(*names, arity=arity, **properties)
+#: Registers a function with these fields of `Function`. The result can decorate a Python body.
+builtin = _add_registration(Function)
+#: Registers a function whose arguments are not all expressions.
+special = partial(builtin, is_special=True, arity=(0, UNLIMITED))
+#: Registers a function that returns a random value.
+random_function = partial(builtin, volatility=Volatility.VOLATILE, is_random=True)
+#: Registers a function that derives a string from its first argument, and by default keeps its length.
+string_function = partial(
+    builtin,
+    args=(STRING,),
+    returns=SAME_STRING,
+    max_length=first_length,
+    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.FIRST,
+)

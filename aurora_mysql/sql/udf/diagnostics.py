@@ -42,12 +42,14 @@ class Diagnostics:
 
 def conversion_warning(token: int, errno: int, message: str) -> None:
     """Warn the session of `token` (0 for none), or raise the error if its statement writes in strict mode."""
-    session = _open.get(token)
-    if session is None:
-        return
-    if session.strict:
+    if (session := _open.get(token)) is not None and session.strict:
         raise MySQLError(errno, ERRORS[errno][0], message)
-    session.warn("Warning", errno, message)
+    warn_session(token, errno, message)
+
+
+def warn_truncated(token: int, type_name: str, value: object) -> None:
+    """Report with :func:`conversion_warning` that `value` lost a part in its conversion."""
+    conversion_warning(token, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect {type_name} value: '{value}'")
 
 
 def warn_session(token: int, errno: int, message: str) -> None:
@@ -90,9 +92,8 @@ def division_by_zero(token: int, divisor: float | None) -> None:
 def check_sign(is_negative: bool, token: int) -> None:
     """Return NULL, and warn if a difference of unsigned decimals is negative."""
     if is_negative:
-        conversion_warning(
-            token, ER.DATA_OUT_OF_RANGE, mysql_error(ER.DATA_OUT_OF_RANGE, "DECIMAL UNSIGNED", "expression").message
-        )
+        error = mysql_error(ER.DATA_OUT_OF_RANGE, "DECIMAL UNSIGNED", "expression")
+        conversion_warning(token, error.errno, error.message)
 
 
 @udf("my_check_integer", ["VARCHAR", "BIGINT", "BOOLEAN", "BIGINT"], "VARCHAR")

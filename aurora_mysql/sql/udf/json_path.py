@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
-from typing import Any, TypeGuard
+from collections.abc import Callable, Iterable
+from typing import Any, TypeGuard, TypeVar
 
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import ER, mysql_error
@@ -29,8 +29,8 @@ _MAX_INDEX = 2**32
 SimpleStep = str | int
 #: A simple step, one of the three wildcards, or ("to", first, last).
 Step = SimpleStep | tuple[str] | tuple[str, int, int]
-#: The identity of a container and a key in it.
-_Place = tuple[int, SimpleStep | None]
+#: Identifies a value's position in a document.
+_Place = TypeVar("_Place")
 
 
 @bounded_cache(calls=2048, items=1_000_000)
@@ -91,7 +91,8 @@ def find(root: JsonNode, path: str) -> list[JsonNode]:
     """Return all values that `path` matches."""
     steps = parse_path(path)
     if _ANY_DEPTH in steps:
-        return _find_at_any_depth(root, steps)
+        start: dict[tuple[int, SimpleStep], JsonNode] = {(0, 0): root}
+        return list(_walk(start, steps, lambda _, parent, key: (id(parent), key), wraps_values=True).values())
     values = [root]
     for step in steps:
         matches: list[JsonNode] = []
@@ -130,9 +131,18 @@ def _matches_itself(value: JsonNode, step: Step) -> bool:
     return not isinstance(value, list) and bool(_indexes(step, 1))
 
 
-def _find_at_any_depth(root: JsonNode, steps: tuple[Step, ...]) -> list[JsonNode]:
-    """Return the matches of a path with ``**``, which can reach one place in several ways, but returns it once."""
-    found: dict[_Place, JsonNode] = {(0, None): root}
+def _walk(
+    found: dict[_Place, JsonNode],
+    steps: tuple[Step, ...],
+    locate: Callable[[_Place, JsonNode, SimpleStep], _Place],
+    *,
+    wraps_values: bool,
+) -> dict[_Place, JsonNode]:
+    """Return the matches of `steps` by their places. ``**`` can reach a place in exponentially many ways.
+
+    `locate` gives the place of a child from its parent's place, its parent and its key. With `wraps_values`, an index
+    takes any other value for an array of one item.
+    """
     for step in steps:
         matches: dict[_Place, JsonNode] = {}
         pending = list(reversed(found.items()))
@@ -140,16 +150,14 @@ def _find_at_any_depth(root: JsonNode, steps: tuple[Step, ...]) -> list[JsonNode
             place, value = pending.pop()
             if step == _ANY_DEPTH and place in matches:
                 continue
-            children: list[tuple[_Place, JsonNode]] = [
-                ((id(value), key), child) for key, child in _matching_children(value, step)
-            ]
+            children = [(locate(place, value, key), child) for key, child in _matching_children(value, step)]
             if step == _ANY_DEPTH:
                 matches[place] = value
                 pending += reversed(children)
             else:
-                matches.update([(place, value)] if _matches_itself(value, step) else children)
+                matches.update([(place, value)] if wraps_values and _matches_itself(value, step) else children)
         found = matches
-    return list(found.values())
+    return found
 
 
 def value_at(value: JsonNode, steps: tuple[SimpleStep, ...]) -> list[JsonNode]:
@@ -168,31 +176,15 @@ def value_at(value: JsonNode, steps: tuple[SimpleStep, ...]) -> list[JsonNode]:
     return [value]
 
 
-def member_path(path: str, key: str) -> str:
+def child_path(path: str, key: SimpleStep) -> str:
+    if isinstance(key, int):
+        return f"{path}[{key}]"
     return f"{path}.{key}" if re.fullmatch(r"[A-Za-z_]\w*", key) else f"{path}.{json.dumps(key)}"
 
 
 def expand_path(root: JsonNode, steps: tuple[Step, ...]) -> Iterable[str]:
     """Return the paths, without wildcards, of the values that `steps` match."""
-    found = {"$": root}
-    for step in steps:
-        matches: dict[str, JsonNode] = {}
-        pending = list(found.items())
-        while pending:
-            path, value = pending.pop()
-            if step == _ANY_DEPTH and path in matches:
-                continue  # several wildcards reach one value in exponentially many ways
-            children = [
-                (member_path(path, key) if isinstance(key, str) else f"{path}[{key}]", child)
-                for key, child in _matching_children(value, step)
-            ]
-            if step == _ANY_DEPTH:
-                matches[path] = value
-                pending += children
-            else:
-                matches.update(children)
-        found = matches
-    return found
+    return _walk({"$": root}, steps, lambda path, _, key: child_path(path, key), wraps_values=False)
 
 
 def resolve_steps(root: JsonNode, steps: tuple[SimpleStep, ...]) -> tuple[SimpleStep, ...]:

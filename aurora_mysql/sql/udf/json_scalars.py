@@ -10,10 +10,11 @@ from decimal import ROUND_HALF_UP, Decimal
 
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, json_number_text, parse_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
+from aurora_mysql.catalog.values.text_format import format_time
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.sql.udf.json import loads
 from aurora_mysql.sql.udf.registry import udf
-from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time, time_text
+from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time
 
 #: MySQL's type codes for binary values in JSON ("base64:type<code>:"). Other types use VARCHAR's code.
 _TYPE_CODES = {"bit": 16, "tinyblob": 249, "mediumblob": 250, "longblob": 251, "blob": 252, "binary": 254}
@@ -94,7 +95,7 @@ def _convert_temporal(value: JsonNode, target: str) -> str | None:
         return None
     if target == "time":
         time, is_complete = read_time(value, dt.UTC) if ":" in value else (None, False)
-        return time_text(time, 6) if time is not None and is_complete else None
+        return format_time(time, 6) if time is not None and is_complete else None
     # Unlike MySQL, earlier releases have accepted the Z of ISO 8601, and a DATETIME without a time.
     parsed, is_complete = read_datetime(text := value.removesuffix("Z"), dt.UTC)
     return text if parsed is not None and is_complete else None

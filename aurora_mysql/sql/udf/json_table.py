@@ -12,13 +12,14 @@ from typing import Any
 
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString, strip_tags
+from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.value_types import JsonNode
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.udf.json import loads, parse_argument
 from aurora_mysql.sql.udf.json_path import find
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal import zone
-from aurora_mysql.sql.udf.temporal_text import datetime_text, read_datetime, read_time, time_text
+from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time
 from aurora_mysql.util.memoize import bounded_cache
 
 _RANGES = {"int": (-(2**63), 2**63 - 1), "uint": (0, 2**64 - 1)}
@@ -83,23 +84,19 @@ def json_table(document: str, specification: str) -> list[list[str | None]]:
 
 def _rows(item: JsonNode, number: int, columns: tuple[TableColumn, ...]) -> list[list[str | None]]:
     """Return the rows of one match: its own columns, repeated for the rows of each NESTED PATH in turn."""
-    width = sum(c.width() for c in columns)
-    base: list[str | None] = [None] * width
+    base: list[str | None] = []
     nested: list[tuple[int, TableColumn]] = []
-    offset = 0
     for column in columns:
         if column.kind == "nested":
-            nested.append((offset, column))
+            nested.append((len(base), column))
+            base += [None] * column.width()
         else:
-            base[offset] = str(number) if column.kind == "ordinality" else _value(item, column)
-        offset += column.width()
+            base.append(str(number) if column.kind == "ordinality" else _value(item, column))
     rows: list[list[str | None]] = []
     for start, column in nested:
         for position, child in enumerate(find(item, column.path), 1):
             for inner in _rows(child, position, column.columns):
-                row = list(base)
-                row[start : start + len(inner)] = inner
-                rows.append(row)
+                rows.append(base[:start] + inner + base[start + len(inner) :])
     return rows or [base]
 
 
@@ -156,12 +153,12 @@ def _convert(value: JsonNode, column: TableColumn) -> str | None:
         parsed, _ = read_datetime(text, zone(column.time_zone))
         if parsed is None:
             raise _InvalidValue
-        return parsed.date().isoformat() if column.kind == "date" else datetime_text(parsed, 6)
+        return parsed.date().isoformat() if column.kind == "date" else format_datetime(parsed, 6)
     if column.kind == "time":
         time, _ = read_time(text, zone(column.time_zone))
         if time is None:
             raise _InvalidValue
-        return time_text(time, 6)
+        return format_time(time, 6)
     if column.length and text[column.length :].strip(" "):
         raise _InvalidValue
     return text[: column.length or None]
@@ -180,10 +177,8 @@ def _convert_bytes(data: bytes, column: TableColumn) -> str | None:
 
 
 def _number(value: JsonNode) -> Decimal:
-    if isinstance(value, str):
-        matches = re.match(r"\s*[+-]?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?\s*$", value, re.ASCII)
-        if matches is None:
-            raise _InvalidValue
+    if isinstance(value, str) and not re.match(r"\s*[+-]?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?\s*$", value, re.ASCII):
+        raise _InvalidValue
     try:
         return Decimal(int(value) if isinstance(value, bool) else str(value).strip())
     except InvalidOperation:
@@ -200,8 +195,7 @@ def _integer(value: JsonNode, column: TableColumn) -> str:
 
 
 def _decimal(value: JsonNode, column: TableColumn) -> str:
-    with localcontext() as exact:
-        exact.prec = 120
+    with localcontext(prec=120):
         number, limit = _number(value), Decimal(10) ** (column.length - column.scale)
         if number.copy_abs() < limit:  # a larger number may have more digits than the context
             number = number.quantize(Decimal(1).scaleb(-column.scale), ROUND_HALF_UP)

@@ -6,11 +6,12 @@ import math
 import re
 import string
 import sys
+from collections.abc import Iterable, Sequence
 from decimal import ROUND_DOWN, ROUND_HALF_UP, Decimal, localcontext
 
-from aurora_mysql.catalog.values.text_format import format_fitted, format_fixed
+from aurora_mysql.catalog.values.text_format import format_double, format_fitted, format_fixed
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_session
+from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_session, warn_truncated
 from aurora_mysql.sql.udf.registry import udf
 
 _LEADING_NUMBER = re.compile(r"\s*([+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?)", re.ASCII)
@@ -36,7 +37,7 @@ def string_number(text: str, warn: int) -> float:
     """Convert a string in numeric context."""
     value, is_complete = leading_number(text)
     if not is_complete:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect DOUBLE value: '{text[:128]}'")
+        warn_truncated(warn, "DOUBLE", text[:128])
     return value
 
 
@@ -69,14 +70,12 @@ def leading_decimal(text: str, precision: int, scale: int, warn: int) -> str:
     match = _LEADING_NUMBER.match(text)
     value = _parse_decimal(match.group(1)) if match else Decimal(0)
     if match is None or text[match.end() :].strip(string.whitespace) or _has_huge_exponent(match.group(1)):
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect DECIMAL value: '{text[:128]}'")
-    with localcontext() as exact:
-        exact.prec = 120
+        warn_truncated(warn, "DECIMAL", text[:128])
+    with localcontext(prec=120):
         limit = Decimal(10) ** (precision - scale) - Decimal(1).scaleb(-scale)
         if abs(value) > limit:
-            conversion_warning(
-                warn, ER.WARN_DATA_OUT_OF_RANGE, f"Out of range value for column 'CAST({text[:64]})' at row 1"
-            )
+            message = f"Out of range value for column 'CAST({text[:64]})' at row 1"
+            conversion_warning(warn, ER.WARN_DATA_OUT_OF_RANGE, message)
         value = max(-limit, min(limit, value))
         return format(value.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP), "f")
 
@@ -95,7 +94,7 @@ def _integer_prefix(text: str, warn: int) -> tuple[int, bool]:
     is_whole = match is not None and not text[match.end() :].strip(string.whitespace)
     is_exact = is_whole and -(2**63) <= value < 2**64
     if not is_exact:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect INTEGER value: '{text[:128]}'")
+        warn_truncated(warn, "INTEGER", text[:128])
     return value, is_exact
 
 
@@ -128,26 +127,16 @@ def string_bits(text: str, warn: int) -> int:
     return min(value, 2**64 - 1) if value >= 0 else max(value, -(2**63)) + 2**64
 
 
+@udf("my_dstr", ["DOUBLE"], "VARCHAR")
 def double_text(value: float, width: int = 331) -> str:
     """Format a DOUBLE as MySQL does: the shortest digits that round-trip, without a trailing '.0'.
 
     An integer from 1e15 has an exponent, as has a number that would otherwise be longer than `width`.
     """
-    if value == 0:
-        return "0"
     if not math.isfinite(value):
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "DOUBLE", "expression")
-    number = Decimal(repr(value))
-    exponent = number.adjusted()
-    if -15 <= exponent < 15 or (exponent == 15 and value % 1):
-        text = format(number, "f")
-        text = text.rstrip("0").rstrip(".") if "." in text else text
-        if len(text) <= width:
-            return text
-    sign = "-" if value < 0 else ""
-    digits_only = "".join(str(d) for d in number.as_tuple().digits).rstrip("0") or "0"
-    body = digits_only[0] + ("." + digits_only[1:] if len(digits_only) > 1 else "")
-    return f"{sign}{body}e{number.adjusted()}"
+    text = format_double(value) if value else "0"
+    return text if len(text) <= width else f"{Decimal(repr(value)).normalize():e}".replace("+", "")
 
 
 @udf("my_quotient", ["VARCHAR", "VARCHAR"], "VARCHAR")
@@ -155,8 +144,7 @@ def quotient(dividend: str, divisor: str) -> str | None:
     """Evaluate DIV of decimals."""
     if not Decimal(divisor):
         return None
-    with localcontext() as exact:
-        exact.prec = 800
+    with localcontext(prec=800):
         return str(int(Decimal(dividend) / Decimal(divisor)))
 
 
@@ -165,22 +153,15 @@ def decimal_quotient(dividend: str, divisor: str, scale: int, rounded: bool) -> 
     """Divide decimals to `scale` digits, rounding half away from zero or truncating."""
     if not Decimal(divisor):
         return None
-    with localcontext() as exact:
-        exact.prec, exact.rounding = 200, ROUND_HALF_UP if rounded else ROUND_DOWN
+    with localcontext(prec=200, rounding=ROUND_HALF_UP if rounded else ROUND_DOWN):
         return format((Decimal(dividend) / Decimal(divisor)).quantize(Decimal(1).scaleb(-scale)), "f")
 
 
 @udf("my_decimal_product", ["VARCHAR", "VARCHAR"], "VARCHAR")
 def decimal_product(first: str, second: str) -> str:
     """Multiply decimals whose product doesn't fit 128 bits."""
-    with localcontext() as exact:
-        exact.prec = 200
+    with localcontext(prec=200):
         return format(Decimal(first) * Decimal(second), "f")
-
-
-@udf("my_dstr", ["DOUBLE"], "VARCHAR")
-def my_dstr(value: float) -> str:
-    return double_text(value)
 
 
 @udf("my_short_dstr", ["DOUBLE"], "VARCHAR")
@@ -200,56 +181,41 @@ def my_fstr(value: float) -> str:
 
 
 _RANDOM_LIMIT = 0x3FFFFFFF
-#: A step of MySQL's generator as an affine map: for each new seed, the factors of the two old seeds and a constant.
-_Step = tuple[tuple[int, int, int], tuple[int, int, int]]
-_ONE_STEP: _Step = ((3, 1, 0), (3, 2, 33))
+#: The state of MySQL's generator: its two seeds, and a 1 through which a step adds a constant.
+_State = tuple[int, ...]
+#: A step multiplies this matrix by the state.
+_ONE_STEP: Sequence[_State] = ((3, 1, 0), (3, 2, 33), (0, 0, 1))
 #: For each seed, the last row and the generator's state there.
-_random_states: dict[int, tuple[int, tuple[int, int]]] = {}
+_random_states: dict[int, tuple[int, _State]] = {}
+_MAX_STATES = 1000
 
 
-def _advance(seeds: tuple[int, int], step: _Step) -> tuple[int, int]:
-    first, second = ((a * seeds[0] + b * seeds[1] + c) % _RANDOM_LIMIT for a, b, c in step)
-    return first, second
+def _multiply(matrix: Iterable[_State], vector: _State) -> _State:
+    x, y, z = vector
+    return tuple([(a * x + b * y + c * z) % _RANDOM_LIMIT for a, b, c in matrix])
 
 
-def _repeat_step(count: int) -> _Step:
-    """Return the map for `count` steps, by repeated squaring."""
-    step: _Step = ((1, 0, 0), (0, 1, 0))
+def _advance(state: _State, count: int) -> _State:
+    """Return the state after `count` steps, by repeated squaring."""
     power = _ONE_STEP
     while count:
         if count & 1:
-            step = _compose(step, power)
-        power, count = _compose(power, power), count >> 1
-    return step
-
-
-def _compose(first: _Step, then: _Step) -> _Step:
-    (a, b, c), (d, e, f) = first
-    one, other = (
-        (
-            (x * a + y * d) % _RANDOM_LIMIT,
-            (x * b + y * e) % _RANDOM_LIMIT,
-            (x * c + y * f + z) % _RANDOM_LIMIT,
-        )
-        for x, y, z in then
-    )
-    return one, other
+            state = _multiply(power, state)
+        power = [_multiply(zip(*power, strict=True), row) for row in power]
+        count >>= 1
+    return state
 
 
 @udf("my_rand_seed", ["BIGINT", "BIGINT"], "DOUBLE")
 def rand_seed(seed: int, row: int) -> float:
     """Return the value of RAND(seed) for the 0-based `row`, with MySQL's generator."""
     seed &= 0xFFFFFFFF
-    state = _random_states.get(seed)
-    if state is not None and state[0] == row - 1:
-        seeds = _advance(state[1], _ONE_STEP)
+    last = _random_states.get(seed)
+    if last is not None and last[0] == row - 1:
+        state = _multiply(_ONE_STEP, last[1])
     else:
-        begin = (seed * 0x10001 + 55555555) & 0xFFFFFFFF, (seed * 0x10000001) & 0xFFFFFFFF
-        seeds = _advance((begin[0] % _RANDOM_LIMIT, begin[1] % _RANDOM_LIMIT), _repeat_step(row + 1))
+        state = _advance(((seed * 0x10001 + 55555555) & 0xFFFFFFFF, (seed * 0x10000001) & 0xFFFFFFFF, 1), row + 1)
     if len(_random_states) >= _MAX_STATES:
         _random_states.clear()
-    _random_states[seed] = row, seeds
-    return seeds[0] / _RANDOM_LIMIT
-
-
-_MAX_STATES = 1000
+    _random_states[seed] = row, state
+    return state[0] / _RANDOM_LIMIT

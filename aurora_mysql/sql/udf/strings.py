@@ -5,15 +5,10 @@ from __future__ import annotations
 import codecs
 
 from aurora_mysql.catalog.collations.folded_keys import get_fold_table
-from aurora_mysql.catalog.collations.keys import (
-    collation_key,
-    find_collator,
-    pads_space,
-)
+from aurora_mysql.catalog.collations.keys import collation_key, find_collator, pads_space
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.legacy.table_collation import get_table_collation
-from aurora_mysql.errors import ER
-from aurora_mysql.sql.udf.diagnostics import conversion_warning
+from aurora_mysql.sql.udf.diagnostics import warn_truncated
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
 
@@ -47,10 +42,7 @@ def join_distinct_rows(values: list[str], keys: list[bytes], sort_keys: list[byt
     return divider.join(value for _, value in sorted(seen.values(), key=lambda pair: pair[0]))
 
 
-@udf("my_weight", ["VARCHAR", "VARCHAR"], "VARCHAR")
-def weight(text: str, collation: str) -> str:
-    """Return the collation key, which is equal for strings that compare equal."""
-    return collation_key(text, collation)
+udf("my_weight", ["VARCHAR", "VARCHAR"], "VARCHAR")(collation_key)
 
 
 @udf("my_weight_string", ["VARCHAR", "VARCHAR", "BIGINT"], "BLOB")
@@ -74,7 +66,7 @@ def weight_string(text: str, collation: str, length: int) -> bytes:
 def char_cast(text: str, length: int, warn: int) -> str:
     """Evaluate CAST(... AS CHAR(n))."""
     if len(text) > length:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect CHAR({length}) value: '{text[:128]}'")
+        warn_truncated(warn, f"CHAR({length})", text[:128])
     return text[:length]
 
 
@@ -84,8 +76,7 @@ def binary_cast(data: bytes, length: int, warn: int) -> bytes | None:
     if is_too_long("cast_as_binary", length, warn):
         return None
     if len(data) > length:
-        quoted = data[:128].decode("utf-8", "replace")
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect BINARY({length}) value: '{quoted}'")
+        warn_truncated(warn, f"BINARY({length})", data[:128].decode("utf-8", "replace"))
     return data[:length].ljust(length, b"\0")
 
 

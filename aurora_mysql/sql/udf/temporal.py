@@ -15,33 +15,37 @@ from decimal import Decimal
 from functools import cache, lru_cache
 from typing import TypeVar
 
-from aurora_mysql.catalog.values.temporal_parser import MAX_TIME, attach_zone, has_time_part, truncate_fraction
+from aurora_mysql.catalog.values.temporal_parser import (
+    MAX_TIME,
+    attach_zone,
+    has_time_part,
+    time_of_day,
+    truncate_fraction,
+)
+from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.errors import ER
-from aurora_mysql.sql.udf.diagnostics import conversion_warning, zone_of
+from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_truncated, zone_of
 from aurora_mysql.sql.udf.numeric import double_text, leading_integer, leading_number_text, parse_clamped_integer
 from aurora_mysql.sql.udf.registry import udf
-from aurora_mysql.sql.udf.temporal_text import (
-    datetime_text,
-    read_datetime,
-    read_moment,
-    read_time,
-    time_of,
-    time_text,
-)
+from aurora_mysql.sql.udf.temporal_text import read_datetime, read_moment, read_time
 
 _MICRO = dt.timedelta(microseconds=1)
 #: A datetime, or a zero date as DuckDB or the row executor passes it.
 _Moment = TypeVar("_Moment", bound=dt.datetime | str | ZeroDate)
 
 
+def warn_invalid_datetime(warn: int, value: object) -> None:
+    conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{value}'")
+
+
 @udf("my_datetime", ["VARCHAR", "BIGINT"], "TIMESTAMP")
 def to_datetime(text: str, warn: int) -> dt.datetime | None:
     timestamp, whole = read_datetime(text, zone_of(warn))
     if timestamp is None:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{text}'")
+        warn_invalid_datetime(warn, text)
     elif not whole:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect datetime value: '{text}'")
+        warn_truncated(warn, "datetime", text)
     return timestamp
 
 
@@ -50,9 +54,9 @@ def to_datetime_or_zero(text: str, rules: int, warn: int) -> dt.datetime | str |
     """Convert like `to_datetime`, but also to a zero date if the bits `rules` allow it."""
     timestamp, whole = read_moment(text, DateRules.from_bits(rules), zone_of(warn))
     if timestamp is None:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{text}'")
+        warn_invalid_datetime(warn, text)
     elif not whole:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect datetime value: '{text}'")
+        warn_truncated(warn, "datetime", text)
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 
@@ -67,11 +71,11 @@ def datetime_field(timestamp: dt.datetime | str, name: str) -> int:
 def to_time(text: str, warn: int) -> dt.timedelta | None:
     value, whole = read_time(text, zone_of(warn))
     if not whole:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect time value: '{text}'")
+        warn_truncated(warn, "time", text)
     return value
 
 
-udf("my_time_text", ["INTERVAL", "BIGINT"], "VARCHAR")(time_text)
+udf("my_time_text", ["INTERVAL", "BIGINT"], "VARCHAR")(format_time)
 udf("my_truncate_time", ["INTERVAL", "BIGINT"], "INTERVAL")(truncate_fraction)
 
 
@@ -80,26 +84,23 @@ def warn_zero_date(timestamp: dt.datetime | str, date: bool, warn: int) -> None:
     """Return NULL, and warn if the value is a zero date."""
     if isinstance(timestamp, str):
         zero = decode_zero_date(timestamp)
-        conversion_warning(
-            warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{zero.date() if date else zero}'"
-        )
+        warn_invalid_datetime(warn, zero.date() if date else zero)
 
 
 @udf("my_datetime_text", ["TIMESTAMP", "BIGINT"], "VARCHAR")
 def my_datetime_text(value: dt.datetime | str, digits: int) -> str:
     if isinstance(value, str):
         return decode_zero_date(value).text(digits)
-    return datetime_text(value, digits)
+    return format_datetime(value, digits)
 
 
 @udf("my_round_datetime", ["TIMESTAMP", "BIGINT"], "TIMESTAMP")
 def round_datetime(value: dt.datetime | str, digits: int) -> dt.datetime | str | None:
     """Round half up to `digits` fractional digits; a zero date is truncated. Return NULL beyond the year 9999."""
+    unit = 10 ** (6 - digits)
     if isinstance(value, str):
         zero = decode_zero_date(value)
-        unit = 10 ** (6 - digits)
         return encode_zero_date(replace(zero, clock=(zero.clock or 0) // unit * unit))
-    unit = 10 ** (6 - digits)
     try:
         return value + dt.timedelta(microseconds=-value.microsecond + (value.microsecond + unit // 2) // unit * unit)
     except OverflowError:
@@ -131,31 +132,33 @@ def time_number(value: dt.timedelta) -> float:
 _UNITS = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND", "MICROSECOND"]
 
 
+def list_fields(unit: str) -> list[str]:
+    """Return the fields of a unit such as DAY or DAY_SECOND, from the largest to the smallest."""
+    first, _, last = unit.partition("_")
+    return _UNITS[_UNITS.index(first) : _UNITS.index(last or first) + 1]
+
+
 def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | None:
     """Return ``INTERVAL amount unit`` as (months, microseconds)."""
     if "_" in unit:
-        first, last = unit.split("_")
-        names = _UNITS[_UNITS.index(first) : _UNITS.index(last) + 1]
+        names = list_fields(unit)
         negative = amount.lstrip(string.whitespace).startswith("-")
         digits = re.findall(r"[0-9]+", amount)
         if len(digits) > len(names):
             return None
-        if last == "MICROSECOND" and digits:
+        if names[-1] == "MICROSECOND" and digits:
             digits[-1] = digits[-1].ljust(6, "0")  # As in MySQL, more than six digits carry into the seconds.
-        numbers = dict(zip(names[-len(digits) :] if digits else [], map(parse_clamped_integer, digits), strict=True))
         months, micros = 0, Decimal(0)
-        for name, number in numbers.items():
-            m, u = _simple_unit(Decimal(number), name)
+        for name, numeral in zip(reversed(names), reversed(digits), strict=False):
+            m, u = _simple_unit(Decimal(parse_clamped_integer(numeral)), name)
             months, micros = months + m, micros + u
         return (-months, -micros) if negative else (months, micros)
     if unit != "SECOND":
         return _simple_unit(Decimal(leading_integer(amount, warn)), unit)
-    match = re.match(r"\s*[+-]?\d*\.?\d*(?:[eE][+-]?\d+)?", amount, re.ASCII)
-    text = match.group(0).strip() if match else ""
-    value = Decimal(leading_number_text(text))
-    if match is None or not text or amount[match.end() :].strip(string.whitespace):
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect DECIMAL value: '{amount}'")
-    return _simple_unit(value, unit)
+    prefix = re.match(r"\s*[+-]?\d*\.?\d*(?:[eE][+-]?\d+)?", amount, re.ASCII)
+    if not prefix or not prefix[0].strip() or amount[prefix.end() :].strip(string.whitespace):
+        warn_truncated(warn, "DECIMAL", amount)
+    return _simple_unit(Decimal(leading_number_text(amount)), unit)
 
 
 #: The length of each simple interval unit.
@@ -210,14 +213,12 @@ def time_add(value: dt.timedelta, amount: str, unit: str, sign: int, warn: int) 
 def date_add_text(text: str, amount: str, unit: str, sign: int, warn: int) -> str | None:
     """Evaluate DATE_ADD of a string. A date stays a date unless the unit has a time part."""
     timestamp = to_datetime(text, warn)
-    if timestamp is None:
-        return None
-    shifted = date_add(timestamp, amount, unit, sign, warn)
+    shifted = None if timestamp is None else date_add(timestamp, amount, unit, sign, warn)
     if shifted is None:
         return None
     if not has_time_part(text) and unit in {"YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "YEAR_MONTH"}:
-        return datetime_text(shifted, 0)[:10]
-    return datetime_text(shifted, 6 if shifted.microsecond else 0)
+        return format_datetime(shifted, 0)[:10]
+    return format_datetime(shifted)
 
 
 @udf("my_timestampdiff", ["VARCHAR", "TIMESTAMP", "TIMESTAMP"], "BIGINT")
@@ -226,7 +227,7 @@ def timestampdiff(unit: str, first: dt.datetime, second: dt.datetime) -> int:
     if unit in UNIT_MONTHS:
         low, high = (first, second) if second >= first else (second, first)
         months = (high.year - low.year) * 12 + high.month - low.month
-        if (high.day, time_of(high)) < (low.day, time_of(low)):
+        if (high.day, time_of_day(high)) < (low.day, time_of_day(low)):
             months -= 1
         months //= UNIT_MONTHS[unit]
         return months if second >= first else -months
@@ -312,22 +313,22 @@ def convert_zone(timestamp: _Moment, source: str, target: str) -> _Moment | dt.d
 def sec_to_time(seconds: float, warn: int) -> dt.timedelta:
     limit = MAX_TIME.total_seconds()
     if abs(seconds) > limit:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect time value: '{double_text(seconds)}'")
+        warn_truncated(warn, "time", double_text(seconds))
     return dt.timedelta(seconds=max(-limit, min(limit, seconds)))
 
 
 @udf("my_extract", ["TIMESTAMP", "VARCHAR"], "BIGINT")
 def extract(timestamp: dt.datetime | str, unit: str) -> int:
     """Evaluate EXTRACT. A compound unit concatenates the digits of its fields."""
-    if isinstance(timestamp, str):
-        zero = decode_zero_date(timestamp)
-        return _extract_fields(unit, zero.year, zero.month, zero.day, zero.time_of_day(), None)
-    return _extract_fields(unit, timestamp.year, timestamp.month, timestamp.day, time_of(timestamp), timestamp.date())
+    moment = decode_zero_date(timestamp) if isinstance(timestamp, str) else timestamp
+    if unit == "WEEK" and not isinstance(moment, ZeroDate):
+        return year_and_week(moment, 0)[1]
+    return _extract_fields(unit, moment.year, moment.month, moment.day, time_of_day(moment))
 
 
 @udf("my_extract_time", ["INTERVAL", "VARCHAR"], "BIGINT")
 def extract_time(value: dt.timedelta, unit: str) -> int:
-    number = _extract_fields(unit, 0, 0, 0, abs(value), None)
+    number = time_part(value, unit)
     return -number if value < dt.timedelta(0) else number
 
 
@@ -341,20 +342,14 @@ def extract_text(text: str, unit: str, warn: int) -> int | None:
     return None if value is None else extract_time(value, unit)
 
 
-def _extract_fields(unit: str, year: int, month: int, day: int, time: dt.timedelta, date: dt.date | None) -> int:
-    micros = time // _MICRO
-    seconds, micro = divmod(micros, 1_000_000)
+def _extract_fields(unit: str, year: int, month: int, day: int, time: dt.timedelta) -> int:
+    seconds, micro = divmod(time // _MICRO, 1_000_000)
     numbers = {"YEAR": year, "MONTH": month, "DAY": day, "HOUR": seconds // 3600, "MINUTE": seconds // 60 % 60}
-    numbers |= {"SECOND": seconds % 60, "MICROSECOND": micro}
-    if unit == "QUARTER":
-        return (month + 2) // 3
-    if unit == "WEEK":
-        return 0 if date is None else year_and_week(date, 0)[1]
+    numbers |= {"SECOND": seconds % 60, "MICROSECOND": micro, "QUARTER": (month + 2) // 3, "WEEK": 0}
     if "_" not in unit:
         return numbers[unit]
-    first, last = unit.split("_")
     number = 0
-    for name in _UNITS[_UNITS.index(first) : _UNITS.index(last) + 1]:
+    for name in list_fields(unit):
         number = number * (1_000_000 if name == "MICROSECOND" else 100) + numbers[name]
     return number
 
@@ -362,4 +357,4 @@ def _extract_fields(unit: str, year: int, month: int, day: int, time: dt.timedel
 @udf("my_hms", ["INTERVAL", "VARCHAR"], "BIGINT")
 def time_part(value: dt.timedelta, unit: str) -> int:
     """Return the field `unit` of a TIME, without its sign."""
-    return _extract_fields(unit, 0, 0, 0, abs(value), None)
+    return _extract_fields(unit, 0, 0, 0, abs(value))

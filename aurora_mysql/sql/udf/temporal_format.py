@@ -9,9 +9,10 @@ import string
 from collections.abc import Callable
 from typing import Any, Literal
 
+from aurora_mysql.catalog.values.temporal_parser import expand_two_digit_year
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.errors import ER
-from aurora_mysql.sql.udf.diagnostics import conversion_warning
+from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_truncated
 from aurora_mysql.sql.udf.locales import get_locale
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal import first_week_start, year_and_week
@@ -111,6 +112,8 @@ def time_format(value: dt.timedelta, pattern: str) -> str:
 
 _MONTHS = calendar.month_name[1:]
 _WORD = re.compile(r"[A-Za-z]+")
+#: The most digits that each numeric specifier reads.
+_WIDTHS = {"w": 1, **dict.fromkeys("ymcdeHkhIlisSVvUu", 2), "j": 3, **dict.fromkeys("YXx", 4), "f": 6}
 #: The specifiers that skip punctuation, letters and digits.
 _SKIPPED = {".": re.compile(r"[!-/:-@\[-`{-~]*"), "@": re.compile(r"[A-Za-z]*"), "#": re.compile(r"[0-9]*")}
 #: For each specifier of a week, that of its year and the mode of WEEK().
@@ -141,13 +144,10 @@ def str_to_date(text: str, pattern: str, options: int, warn: int) -> dt.datetime
         elif 0 in (timestamp.year, timestamp.month, timestamp.day) and not DateRules.from_bits(options).zero:
             timestamp = None
     if timestamp is None:
-        conversion_warning(
-            warn, ER.WRONG_VALUE_FOR_TYPE, f"Incorrect datetime value: '{text[:128]}' for function str_to_date"
-        )
+        message = f"Incorrect datetime value: '{text[:128]}' for function str_to_date"
+        conversion_warning(warn, ER.WRONG_VALUE_FOR_TYPE, message)
     elif rest.strip(string.whitespace):
-        conversion_warning(
-            warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect {classify_pattern(pattern)} value: '{text[:128]}'"
-        )
+        warn_truncated(warn, classify_pattern(pattern), text[:128])
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 
@@ -155,34 +155,25 @@ def _parse_moment(text: str, pattern: str) -> tuple[dt.datetime | ZeroDate, str]
     """Return the value and the unread text, or None. The rest of the pattern after the end of `text` is ignored."""
     values: dict[str, int] = {}
     pm: bool | None = None
-    position, i = 0, 0
-    pattern = pattern.replace("%T", "%H:%i:%s").replace("%r", "%h:%i:%s %p")
-    widths = {"Y": 4, "y": 2, "m": 2, "c": 2, "d": 2, "e": 2, "H": 2, "k": 2, "h": 2, "I": 2, "l": 2}
-    widths |= {"i": 2, "s": 2, "S": 2, "f": 6, "j": 3, "X": 4, "x": 4, "V": 2, "v": 2, "U": 2, "u": 2, "w": 1}
-    while i < len(pattern) and position < len(text):
-        c = pattern[i]
-        i += 1
+    position = 0
+    for token in re.findall("(?s)%?.", pattern.replace("%T", "%H:%i:%s").replace("%r", "%h:%i:%s %p")):
         while position < len(text) and text[position] in string.whitespace:
             position += 1
-        if c in string.whitespace or position == len(text):
-            continue
-        if c != "%" or i >= len(pattern):
-            if text[position] != c:
+        if position == len(text):
+            break
+        code = token[1:]
+        if not code or code == "%":
+            if text[position] == token[0]:
+                position += 1
+            elif token not in string.whitespace:
                 return None
-            position += 1
-            continue
-        code = pattern[i]
-        i += 1
-        if code in widths:
-            match = re.compile(rf"\s*(\d{{1,{widths[code]}}})", re.ASCII).match(text, position)
+        elif code in _WIDTHS:
+            match = re.compile(f"[0-9]{{1,{_WIDTHS[code]}}}").match(text, position)
             if match is None:
                 return None
-            digits = match.group(1)
-            value = int(digits)
-            if code in "Yy" and len(digits) <= 2:
-                value += 2000 if value < 70 else 1900
-            if code == "f":
-                value = int((digits + "000000")[:6])
+            value = int(match[0].ljust(6, "0") if code == "f" else match[0])
+            if code in "Yy" and len(match[0]) <= 2:
+                value = expand_two_digit_year(value)
             values[{"c": "m", "e": "d", "k": "H", "y": "Y", "S": "s", "I": "h", "l": "h"}.get(code, code)] = value
             position = match.end()
         elif code in "MbWa":
@@ -207,8 +198,6 @@ def _parse_moment(text: str, pattern: str) -> tuple[dt.datetime | ZeroDate, str]
                 return None
             values["d"] = int(match.group(1))
             position = match.end()
-        elif code == text[position] == "%":
-            position += 1
         else:
             return None
     hour = values.get("H", 0)

@@ -9,15 +9,15 @@ import datetime as dt
 import re
 from decimal import Decimal
 
-from aurora_mysql.catalog.values.temporal_parser import as_datetime, time_of_day
+from aurora_mysql.catalog.values.temporal_parser import as_datetime, expand_two_digit_year, time_of_day
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.errors import ER
-from aurora_mysql.sql.udf.diagnostics import conversion_warning
+from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_truncated
 from aurora_mysql.sql.udf.numeric import leading_integer
 from aurora_mysql.sql.udf.registry import udf
-from aurora_mysql.sql.udf.temporal import extract, extract_time, to_time
-from aurora_mysql.sql.udf.temporal_text import parse_datetime, read_moment, time_of
+from aurora_mysql.sql.udf.temporal import extract, extract_time, to_time, warn_invalid_datetime
+from aurora_mysql.sql.udf.temporal_text import parse_datetime, read_moment
 
 
 @udf("my_int_datetime", None, "TIMESTAMP")
@@ -25,7 +25,7 @@ def number_to_datetime(number: float | Decimal, warn: int) -> dt.datetime | None
     """Convert a number of the form YYMMDD, YYYYMMDD, YYMMDDhhmmss or YYYYMMDDhhmmss."""
     timestamp = None if number < 0 else parse_datetime(_spell(number))
     if timestamp is None:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{to_text(number)}'")
+        warn_invalid_datetime(warn, to_text(number))
     return timestamp
 
 
@@ -65,7 +65,7 @@ def number_to_datetime_or_zero(number: float | Decimal, rules: int, warn: int) -
     """Convert like `number_to_datetime`, but also to a zero date if the bits `rules` allow it."""
     timestamp, _ = read_moment("" if number < 0 else _spell(number), DateRules.from_bits(rules))
     if timestamp is None:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Incorrect datetime value: '{to_text(number)}'")
+        warn_invalid_datetime(warn, to_text(number))
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 
@@ -81,9 +81,9 @@ def number_to_time(number: float | Decimal, warn: int) -> dt.timedelta | None:
     if number >= LEAST_MOMENT:
         # Unlike in a string, a zero month or day is invalid here.
         timestamp = number_to_datetime(number, warn)
-        return None if timestamp is None else time_of(timestamp)
+        return None if timestamp is None else time_of_day(timestamp)
     if abs(int(number)) > _MAX_TIME_NUMBER:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect time value: '{to_text(number)}'")
+        warn_truncated(warn, "time", to_text(number))
         return None
     return to_time(f"{number:.9f}".rstrip("0").rstrip("."), warn)
 
@@ -92,9 +92,9 @@ def number_to_time(number: float | Decimal, warn: int) -> dt.timedelta | None:
 def number_to_year(number: int, warn: int) -> int | None:
     """Evaluate CAST(number AS YEAR). Numbers from 1 to 99 are the years from 1970 to 2069."""
     if 0 < number < 100:
-        return number + (2000 if number < 70 else 1900)
+        return expand_two_digit_year(number)
     if number and not 1901 <= number <= 2155:
-        conversion_warning(warn, ER.TRUNCATED_WRONG_VALUE, f"Truncated incorrect YEAR value: '{number}'")
+        warn_truncated(warn, "YEAR", number)
         return None
     return number
 

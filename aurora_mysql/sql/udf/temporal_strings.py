@@ -6,28 +6,15 @@ import datetime as dt
 from decimal import Decimal
 from typing import Any
 
-from aurora_mysql.catalog.values.temporal_parser import has_time_part, is_dated_time
+from aurora_mysql.catalog.values.temporal_parser import has_time_part, is_dated_time, time_of_day
+from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
 from aurora_mysql.sql.udf.diagnostics import zone_of
 from aurora_mysql.sql.udf.numeric import string_number
 from aurora_mysql.sql.udf.registry import udf
-from aurora_mysql.sql.udf.temporal import (
-    sec_to_time,
-    time_number,
-    to_datetime,
-    to_datetime_or_zero,
-    to_time,
-)
+from aurora_mysql.sql.udf.temporal import sec_to_time, time_number, to_datetime, to_datetime_or_zero, to_time
 from aurora_mysql.sql.udf.temporal_numbers import LEAST_MOMENT, number_to_datetime, number_to_time
-from aurora_mysql.sql.udf.temporal_text import (
-    datetime_text,
-    is_moment,
-    parse_datetime,
-    read_datetime,
-    read_moment,
-    time_of,
-    time_text,
-)
+from aurora_mysql.sql.udf.temporal_text import is_moment, parse_datetime, read_datetime, read_moment
 
 
 def _is_time(text: str) -> bool:
@@ -44,14 +31,14 @@ def text_plus_time(text: str, time: dt.timedelta, dated: bool, warn: int) -> str
             timestamp += time
         except OverflowError:
             return None
-        return datetime_text(timestamp, 6 if timestamp.microsecond else 0)
+        return format_datetime(timestamp)
     if is_dated_time(text) and read_moment(text, LOOSE_DATE)[0] is not None:
         return None  # a date that the calendar lacks
     value = to_time(text, warn)
     if value is None:
         return None
     value = sec_to_time((value + time).total_seconds(), warn)
-    return time_text(value, 6 if value.microseconds else 0)
+    return format_time(value)
 
 
 @udf("my_added_time", ["VARCHAR", "BIGINT"], "INTERVAL")
@@ -81,9 +68,9 @@ def number_to_temporal_string(number: float | Decimal, warn: int) -> str | None:
     """Format a number as a time, or as a datetime if it is a complete one."""
     if number < LEAST_MOMENT:
         time = number_to_time(number, warn)
-        return None if time is None else time_text(time, 6)
+        return None if time is None else format_time(time, 6)
     timestamp = number_to_datetime(number, warn)
-    return None if timestamp is None else datetime_text(timestamp, 6)
+    return None if timestamp is None else format_datetime(timestamp, 6)
 
 
 @udf("my_date_digits", ["VARCHAR", "BIGINT"], "DOUBLE")
@@ -111,4 +98,4 @@ def string_to_datetime(text: str, today: dt.datetime, rules: int, warn: int) -> 
 def string_to_time(text: str, warn: int) -> dt.timedelta | None:
     """Convert to a time. A date gives midnight."""
     timestamp = None if _is_time(text) else parse_datetime(text)
-    return to_time(text, warn) if timestamp is None else time_of(timestamp)
+    return to_time(text, warn) if timestamp is None else time_of_day(timestamp)

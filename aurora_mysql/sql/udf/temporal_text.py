@@ -1,4 +1,4 @@
-"""Parse dates and times from strings with MySQL's leniency, and format them.
+"""Parse dates and times from strings with MySQL's leniency.
 
 A string may end in an offset such as ``+02:00``. The parsers convert such a value to `zone`, the session's time zone;
 without one they drop the offset.
@@ -67,23 +67,3 @@ def read_time(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.timedelta | 
         return None, False
     clamped = max(-MAX_TIME, min(value, MAX_TIME))
     return clamped, is_complete and clamped == value
-
-
-def time_of(timestamp: dt.datetime) -> dt.timedelta:
-    return dt.timedelta(
-        hours=timestamp.hour, minutes=timestamp.minute, seconds=timestamp.second, microseconds=timestamp.microsecond
-    )
-
-
-def datetime_text(timestamp: dt.datetime, digits: int) -> str:
-    text = timestamp.strftime("%H:%M:%S")
-    body = f"{timestamp.year:04d}-{timestamp.month:02d}-{timestamp.day:02d} {text}"
-    return f"{body}.{timestamp.microsecond:06d}"[: len(body) + 1 + digits] if digits else body
-
-
-def time_text(value: dt.timedelta, digits: int) -> str:
-    micros = round(value / dt.timedelta(microseconds=1))
-    sign = "-" if micros < 0 else ""
-    seconds, fraction = divmod(abs(micros), 1_000_000)
-    body = f"{sign}{seconds // 3600:02d}:{seconds // 60 % 60:02d}:{seconds % 60:02d}"
-    return f"{body}.{fraction:06d}"[: len(body) + 1 + digits] if digits else body

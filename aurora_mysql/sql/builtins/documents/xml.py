@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.builtins.documents.xml_tree import XmlError, parse_xml
 from aurora_mysql.sql.builtins.documents.xpath import compile_xpath
@@ -9,6 +11,10 @@ from aurora_mysql.sql.builtins.documents.xpath_values import Context, Document, 
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import SAME_STRING, builtin, unbounded_length
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
+
+_xml_function = partial(
+    builtin, implicit=(CASE_SENSITIVE, WARNINGS), returns=SAME_STRING, max_length=unbounded_length, slow=True
+)
 
 
 def _try_parse(text: str, is_case_sensitive: bool, session: int) -> Context | None:
@@ -20,13 +26,7 @@ def _try_parse(text: str, is_case_sensitive: bool, session: int) -> Context | No
         return None
 
 
-@builtin(
-    "extractvalue",
-    args=(STRING, STRING, CASE_SENSITIVE, WARNINGS),
-    returns=SAME_STRING,
-    max_length=unbounded_length,
-    slow=True,
-)
+@_xml_function("extractvalue", args=(STRING, STRING))
 def extractvalue(text: str, path: str, is_case_sensitive: bool, session: int) -> str | None:
     expression = compile_xpath(path)
     root = _try_parse(text, is_case_sensitive, session)
@@ -35,13 +35,7 @@ def extractvalue(text: str, path: str, is_case_sensitive: bool, session: int) ->
     return to_string(value, root)
 
 
-@builtin(
-    "updatexml",
-    args=(STRING, STRING, STRING, CASE_SENSITIVE, WARNINGS),
-    returns=SAME_STRING,
-    max_length=unbounded_length,
-    slow=True,
-)
+@_xml_function("updatexml", args=(STRING, STRING, STRING))
 def updatexml(text: str, path: str, replacement: str, is_case_sensitive: bool, session: int) -> str | None:
     """Replace the node that `path` selects. The text is unchanged unless the path selects exactly one."""
     expression = compile_xpath(path)

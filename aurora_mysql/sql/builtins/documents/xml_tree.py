@@ -6,7 +6,6 @@ from a DTD. Each node keeps its position, so that UpdateXML can replace its text
 
 from __future__ import annotations
 
-import enum
 import re
 from dataclasses import dataclass, field
 
@@ -25,19 +24,14 @@ class XmlError(ValueError):
         super().__init__(f"parse error at line {line} pos {column}: {problem}")
 
 
-class Kind(enum.Enum):
-    ELEMENT = enum.auto()
-    ATTRIBUTE = enum.auto()
-
-
 @dataclass(slots=True)
 class Node:
     """An element, an attribute or the root. Nodes refer to each other by their numbers in document order."""
 
-    kind: Kind
     name: str
     parent: int | None
     start: int
+    is_attribute: bool = False
     end: int = 0
     children: list[int] = field(default_factory=list)
     #: The pieces of text directly inside the node, each with its position.
@@ -61,12 +55,12 @@ def parse_xml(text: str) -> list[Node]:
 class _Parser:
     def __init__(self, text: str) -> None:
         self._text = text
-        self.nodes = [Node(Kind.ELEMENT, "", None, 0)]
+        self.nodes = [Node("", None, 0)]
         self.current = 0
 
-    def _open(self, kind: Kind, name: str, start: int) -> None:
+    def _open(self, name: str, start: int, *, is_attribute: bool = False) -> None:
         self.nodes[self.current].children.append(len(self.nodes))
-        self.nodes.append(Node(kind, name, self.current, start))
+        self.nodes.append(Node(name, self.current, start, is_attribute))
         self.current = len(self.nodes) - 1
 
     def close(self, end: int) -> None:
@@ -118,12 +112,12 @@ class _Parser:
         return end
 
     def _parse_start_tag(self, tag: re.Match[str]) -> int:
-        self._open(Kind.ELEMENT, tag[2], tag.start())
+        self._open(tag[2], tag.start())
         position = tag.end()
         while (attribute := _ATTRIBUTE.match(self._text, position)) is not None:
             position = attribute.end()
             if attribute[1]:
-                self._open(Kind.ATTRIBUTE, attribute[1], attribute.start(1))
+                self._open(attribute[1], attribute.start(1), is_attribute=True)
                 if attribute[2]:
                     quotes = int(attribute[2][0] in "\"'")
                     self._add_text(attribute.start(2) + quotes, position - quotes)

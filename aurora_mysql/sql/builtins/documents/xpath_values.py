@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import unsupported
-from aurora_mysql.sql.builtins.documents.xml_tree import Kind, Node
+from aurora_mysql.sql.builtins.documents.xml_tree import Node
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.numeric import leading_number
 
@@ -73,11 +73,13 @@ def apply_steps(start: Expression, steps: list[Step], context: Context) -> list[
 
 def _select(step: Step, origin: int, document: Document) -> list[int]:
     end_if_killed(document.session)
-    nodes, kind = document.nodes, Kind.ATTRIBUTE if step.axis == "attribute" else Kind.ELEMENT
+    nodes = document.nodes
+    wants_attributes = step.axis == "attribute"
     found = [
         number
         for number in AXES[step.axis](nodes, origin)
-        if (nodes[number].kind is kind or number == origin) and step.name in (None, nodes[number].name)
+        if (nodes[number].is_attribute is wants_attributes or number == origin)
+        and step.name in (None, nodes[number].name)
     ]
     for predicate in step.predicates:
         found = [n for position, n in enumerate(found, 1) if predicate(Context(document, n, position, len(found)))]

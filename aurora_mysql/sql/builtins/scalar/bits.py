@@ -15,7 +15,7 @@ from aurora_mysql.sql.functions.parameters import UNSIGNED
 from aurora_mysql.sql.functions.registry import builtin
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import as_unsigned
-from aurora_mysql.sql.lower.rows.calls import build_declared, row_rule
+from aurora_mysql.sql.lower.rows.calls import row_rule
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.operations.conversions import compute
 from aurora_mysql.sql.type_rules import types
@@ -32,10 +32,10 @@ def bit_count(bits: int) -> int:
 
 
 @row_rule("bit_count")
-def _build_bit_count(_: RowContext, e: FunctionCall) -> Expr:
+def _build_bit_count(_: RowContext, e: FunctionCall) -> Expr | None:
     if e.args[0].is_binary_string:
         return compute(e.type, lambda data: int.from_bytes(data).bit_count(), *e.args)
-    return build_declared(e)
+    return None
 
 
 @lowers_call("bit_count")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
+from operator import methodcaller
 
 from sqlglot import exp
 
@@ -19,7 +19,7 @@ from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import call_udf, defines
 from aurora_mysql.sql.functions.parameters import STRING
-from aurora_mysql.sql.functions.registry import SAME_STRING, builtin, first_length, special
+from aurora_mysql.sql.functions.registry import builtin, special, string_function
 from aurora_mysql.sql.lower.duckdb import casts, duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_integer, as_string
@@ -31,7 +31,7 @@ from aurora_mysql.sql.lower.rows.operations.casts import convert_charset
 from aurora_mysql.sql.lower.rows.operations.conversions import to_int
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
-from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.udf.registry import find_udf, udf
 
 
@@ -52,23 +52,12 @@ _UPPER_CASE = _CaseMap(lambda character: converted if len(converted := character
 _LOWER_CASE = _CaseMap(lambda character: character if character == "ẞ" else character.lower()[0])
 
 
-_case_function = partial(
-    builtin,
-    args=(STRING,),
-    returns=SAME_STRING,
-    max_length=first_length,
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
-    folds=True,
-)
-
-
-@_case_function("upper", "ucase", opcode=opcodes.String.UPPER)
+@string_function("upper", aliases=("ucase",), opcode=opcodes.String.UPPER, folds=True)
 def upper(value: str) -> str:
     return value.upper() if value.isascii() else value.translate(_UPPER_CASE)
 
 
-@_case_function("lower", "lcase", opcode=opcodes.String.LOWER)
+@string_function("lower", aliases=("lcase",), opcode=opcodes.String.LOWER, folds=True)
 def lower(value: str) -> str:
     return value.lower() if value.isascii() else value.translate(_LOWER_CASE)
 
@@ -85,18 +74,17 @@ def _bind_case_change(binder: Binder, e: FunctionCall) -> Expr | None:
     return None
 
 
+#: The dotted and the dotless i each have their own capital.
+_TURKISH_CASES = {"upper": ("i", "\u0130"), "lower": ("I", "\u0131")}
+
+
 @row_rule("upper", "lower")
 def _build_case_change(_: RowContext, e: FunctionCall) -> Expr | None:
     (value,) = e.args
     if (value.type.collation or "").endswith("_turkish_ci"):
-        letters = str.maketrans("i", "İ") if e.operation == "upper" else str.maketrans("I", "\u0131")
-        text = conversions.compute(e.type, lambda given: given.translate(letters), value)
+        text = conversions.compute(e.type, methodcaller("replace", *_TURKISH_CASES[e.operation]), value)
         return call_udf(e.type, f"my_{e.operation}", text)
     return None
-
-
-#: The dotted and the dotless i each have their own capital.
-_TURKISH_CASES = {"upper": "'i', '\u0130'", "lower": "'I', '\u0131'"}
 
 
 @lowers_call("upper", "lower")
@@ -106,7 +94,8 @@ def _lower_change_case(call: SqlCall) -> str | None:
         return call.args[0].sql
     value = as_string(call.args[0])
     if (call.args[0].type.collation or "").endswith("_turkish_ci"):
-        return f"my_{call.name}(translate(decode(encode({value})), {_TURKISH_CASES[call.name]}))"
+        old, new = _TURKISH_CASES[call.name]
+        return f"my_{call.name}(translate(decode(encode({value})), '{old}', '{new}'))"
     if not duckdb_forms.may_repeat(value):
         return None
     exception = "ß" if call.name == "upper" else "ẞ"
@@ -184,8 +173,6 @@ def _lower_char(call: SqlCall) -> str:
         characters = [casts.convert_charset(TypedSql(f"my_char({code})", types.BINARY), charset) for code in codes]
         return f"concat({', '.join(character.sql for character in characters)})"
     data = TypedSql(f"my_char({', '.join(codes)})", types.BINARY)
-    return (
-        casts.convert_charset(casts.check_utf8(call.builder.settings, data, charset), charset).sql
-        if charset
-        else data.sql
-    )
+    if not charset:
+        return data.sql
+    return casts.convert_charset(casts.check_utf8(call.builder.settings, data, charset), charset).sql

@@ -21,7 +21,7 @@ from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
 from aurora_mysql.sql.bound_tree.predicates import is_null
 from aurora_mysql.sql.builtins.scalar.temporal_formats import build_date_format, lower_date_format
 from aurora_mysql.sql.context.statement_values import Now
-from aurora_mysql.sql.functions.registry import FIRST, Volatility, declare, special
+from aurora_mysql.sql.functions.registry import FIRST, Volatility, builtin, special
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import (
@@ -45,10 +45,7 @@ from aurora_mysql.sql.lower.rows.operations.conversions import (
     to_double,
     to_int,
 )
-from aurora_mysql.sql.lower.rows.operations.dates import (
-    to_local,
-    to_utc,
-)
+from aurora_mysql.sql.lower.rows.operations.dates import to_local, to_utc
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import Nullable
@@ -76,24 +73,21 @@ def _derive_current_type(kind: TypeKind, args: Sequence[Typed]) -> SqlType:
 
 
 def _current(
-    kind: TypeKind,
-    *names: str,
-    utc: bool = False,
-    volatility: Volatility = Volatility.STABLE,
+    kind: TypeKind, name: str, *aliases: str, utc: bool = False, volatility: Volatility = Volatility.STABLE
 ) -> None:
     """Register a function that returns the statement's start time as a `kind`: datetime, date or time."""
-    arity, returns = 0 if kind == "date" else (0, 1), partial(_derive_current_type, kind)
-    declare(
-        *names,
-        arity=arity,
-        returns=returns,
+    builtin(
+        name,
+        aliases=aliases,
+        arity=0 if kind == "date" else (0, 1),
+        returns=partial(_derive_current_type, kind),
         is_keyword=True,
         pins=FIRST,
         volatility=volatility,
         nullable=Nullable.NEVER,
         is_replication_safe=volatility is Volatility.STABLE,
     )
-    READS_UTC[names[0]] = utc
+    READS_UTC[name] = utc
 
 
 _current("datetime", "now", "current_timestamp", "localtime", "localtimestamp")
@@ -134,7 +128,7 @@ def _derive_seconds_type(args: Sequence[Typed]) -> SqlType:
     return types.decimal(12 + digits, digits) if digits else types.INT
 
 
-declare(
+builtin(
     "unix_timestamp",
     arity=(0, 1),
     returns=_derive_seconds_type,
@@ -206,7 +200,7 @@ def _derive_local_type(args: Sequence[Typed]) -> SqlType:
     return types.datetime(6 if t.kind == "double" else min(t.decimals, 6))
 
 
-declare("from_unixtime", arity=(1, 2), returns=_derive_local_type, reads_time_zone=True)
+builtin("from_unixtime", arity=(1, 2), returns=_derive_local_type, reads_time_zone=True)
 
 
 def _convert_epoch(seconds: float) -> dt.datetime | None:

@@ -18,10 +18,10 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.comparisons import Comparer
 from aurora_mysql.sql.bound_tree.expressions import Expr, find_stored_instant, make_constant, share
-from aurora_mysql.sql.builtins.scalar.string_search import to_compared_text
+from aurora_mysql.sql.builtins.scalar.string_search import comparing, to_compared_text
 from aurora_mysql.sql.functions.definitions import call_udf, defines
-from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, STRING
-from aurora_mysql.sql.functions.registry import ALL, builtin, declare, special, unbounded_length
+from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE
+from aurora_mysql.sql.functions.registry import ALL, builtin, special, unbounded_length
 from aurora_mysql.sql.lower.duckdb import operators
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_string
@@ -44,15 +44,7 @@ from aurora_mysql.sql.type_rules.collations import (
 from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 
 
-@builtin(
-    "strcmp",
-    args=(STRING, STRING, CASE_SENSITIVE),
-    returns=types.INT,
-    compares=ALL,
-    nullable=Nullable.IF_ANY,
-    display_width=2,
-    combines=ALL,
-)
+@comparing("strcmp", implicit=(CASE_SENSITIVE,), compares=ALL, combines=ALL, display_width=2)
 def strcmp(left: str, right: str, case_sensitive: bool) -> int:
     key: Callable[[str], Any] = str if case_sensitive else partial(text_sort_key, collation=CONNECTION_COLLATION)
     x, y = key(left), key(right)
@@ -141,7 +133,7 @@ def _lower_weight_string(call: SqlCall) -> str:
 
 
 for _name in ("charset", "collation"):
-    declare(
+    builtin(
         _name,
         arity=1,
         returns=types.STRING,
@@ -166,7 +158,7 @@ def _bind_collation_name(binder: Binder, e: FunctionCall) -> None:
     e.keywords = (name,)
 
 
-declare("coercibility", arity=1, returns=types.INT, nullable=Nullable.NEVER, display_width=10)
+builtin("coercibility", arity=1, returns=types.INT, nullable=Nullable.NEVER, display_width=10)
 
 
 @binds_call("coercibility")

@@ -9,6 +9,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
+from aurora_mysql.catalog.values.text_format import format_datetime
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, ZeroDate
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import ER, mysql_error
@@ -26,7 +27,7 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison, Or, is_null, nega
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window
 from aurora_mysql.sql.functions.parameters import DOUBLE
-from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS, UNLIMITED, builtin, declare, special
+from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS, UNLIMITED, builtin, special
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.branches import convert_branches
 from aurora_mysql.sql.lower.duckdb.builder import Builder
@@ -42,32 +43,16 @@ from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultSource
 from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
 from aurora_mysql.sql.udf.registry import find_udf, udf
-from aurora_mysql.sql.udf.temporal_text import datetime_text
 
+_choice = partial(builtin, source=ResultSource.ANY_ARGUMENT, unifies_types=True, folds=True)
 _coalescing = partial(
-    declare,
-    source=ResultSource.ANY_ARGUMENT,
-    passes_argument=True,
-    nullable=Nullable.IF_ALL,
-    combines=ALL,
-    is_lazy=True,
-    warns_as_check=True,
-    unifies_types=True,
-    folds=True,
+    _choice, passes_argument=True, nullable=Nullable.IF_ALL, combines=ALL, is_lazy=True, warns_as_check=True
 )
 
 _coalescing("coalesce", arity=(1, UNLIMITED), is_keyword=True)
 _coalescing("ifnull", arity=2)
 binds_call("coalesce", "ifnull")(lambda binder, e: bind_coalesce(binder, e.operation, e.args))
-declare(
-    "nullif",
-    arity=2,
-    source=ResultSource.FIRST_ARGUMENT,
-    passes_argument=True,
-    unifies_types=True,
-    folds=True,
-    warns_as_check=True,
-)
+_choice("nullif", arity=2, source=ResultSource.FIRST_ARGUMENT, passes_argument=True, warns_as_check=True)
 
 
 @binds_call("nullif")
@@ -80,7 +65,7 @@ def _bind_nullif(binder: Binder, e: FunctionCall) -> Expr:
     return Expr(e.type, (value, is_equal), operation="nullif", **e.copy_facts())
 
 
-declare("name_const", arity=2, needs_constants=True)
+builtin("name_const", arity=2, needs_constants=True)
 row_rule("name_const")(lambda _, e: e.args[1])
 
 
@@ -134,7 +119,7 @@ def _find_strict_groups(scope: Scope | None) -> list[Grouping]:
     return groups
 
 
-declare("isnull", arity=1, returns=types.BOOL, nullable=Nullable.NEVER)
+builtin("isnull", arity=1, returns=types.BOOL, nullable=Nullable.NEVER)
 
 
 @binds_call("isnull")
@@ -145,10 +130,9 @@ def _bind_isnull(_: Binder, e: FunctionCall) -> Expr:
 #: The parser gives a call the second name, so that sqlglot doesn't take it for an interval.
 @builtin(
     "interval",
-    "_interval_call",
+    aliases=("_interval_call",),
     args=(DOUBLE,),
     rest=(DOUBLE,),
-    min_args=2,
     returns=types.INT,
     handles_null=True,
     nullable=Nullable.NEVER,
@@ -167,16 +151,7 @@ def _extreme_string(choose: Callable[..., str], collation: str, *values: str) ->
 
 for _name, _choose in (("greatest", max), ("least", min)):
     udf(f"my_{_name}", None, "VARCHAR")(partial(_extreme_string, _choose))
-    declare(
-        _name,
-        arity=(2, UNLIMITED),
-        joins=ALL,
-        source=ResultSource.ANY_ARGUMENT,
-        nullable=Nullable.IF_ANY_CHOICE,
-        unifies_types=True,
-        refuses_geometry=True,
-        folds=True,
-    )
+    _choice(_name, arity=(2, UNLIMITED), joins=ALL, nullable=Nullable.IF_ANY_CHOICE, refuses_geometry=True)
 
 
 def _measure_datetime_type(t: SqlType) -> int:
@@ -239,7 +214,7 @@ def _build_extreme_date(e: FunctionCall, *, is_stored: bool) -> Expr:
         if is_least and (len(dates) < count or any(date in (ZERO_DATE, ZERO_DATETIME) for date in dates)):
             return find_udf("my_least")(collation, *texts)
         date = min(dates) if is_least else max(dates)
-        text = date.text(6) if isinstance(date, ZeroDate) else datetime_text(date, 6)
+        text = date.text(6) if isinstance(date, ZeroDate) else format_datetime(date, 6)
         length = max(known or _measure_datetime_literal(one) for known, one in zip(lengths, texts, strict=True))
         return text[:length] if has_time else text.partition(" ")[0]
 

@@ -22,7 +22,7 @@ from aurora_mysql.sql.bound_tree.expressions import Constant, Expr
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import call_udf, defines
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS, Implicit
-from aurora_mysql.sql.functions.registry import Volatility, builtin, declare, unbounded_length
+from aurora_mysql.sql.functions.registry import Volatility, builtin, random_function, unbounded_length
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import as_blob, evaluate_once
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
@@ -43,15 +43,18 @@ _BASE64_CHUNK_BYTES = 57 * 4096
 _AES_BLOCK_BYTES = 16
 
 
-_digest = partial(builtin, returns=types.STRING, charset=ResultCharset.ASCII, folds=True)
+#: Registers a function that gives ASCII text for bytes.
+_encoding = partial(
+    builtin, args=(BYTES,), returns=types.STRING, charset=ResultCharset.ASCII, nullable=Nullable.IN_STRICT_MODE
+)
 
 
-@_digest("md5", args=(BYTES,), max_length=32, sql="md5({0})", nullable=Nullable.IN_STRICT_MODE)
+@_encoding("md5", max_length=32, sql="md5({0})", folds=True)
 def md5(data: bytes) -> str:
     return hashlib.md5(data, usedforsecurity=False).hexdigest()
 
 
-@_digest("sha1", "sha", args=(BYTES,), max_length=40, sql="sha1({0})", nullable=Nullable.IN_STRICT_MODE)
+@_encoding("sha1", aliases=("sha",), max_length=40, sql="sha1({0})", folds=True)
 def sha1(data: bytes) -> str:
     return hashlib.sha1(data, usedforsecurity=False).hexdigest()
 
@@ -61,9 +64,11 @@ def _sha2_length(args: Arguments) -> int:
     return (bits or 256) // 4 if bits in (0, 224, 256, 384, 512) else 128
 
 
-@_digest(
+@_encoding(
     "sha2",
     args=(BYTES, INT),
+    nullable=Nullable.ALWAYS,
+    folds=True,
     max_length=_sha2_length,
     udf="my_sha2",
     sql="CASE WHEN {1} IN (0, 256) THEN sha256({0}) ELSE my_sha2({0}, {1}) END",
@@ -77,19 +82,12 @@ def crc32(data: bytes) -> int:
     return zlib.crc32(data)
 
 
-@builtin(
+_encoding(
     "hex",
-    args=(BYTES,),
-    returns=types.STRING,
     max_length=lambda args: 16 if args.types[0].numeric else 2 * args.first_bytes,
-    has_udf=False,
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.ASCII,
     may_be_long=lambda args: not args[0].type.numeric,
     inspects_string=True,
 )
-def hex_(data: bytes) -> str:
-    return data.hex().upper()
 
 
 @row_rule("hex")
@@ -142,14 +140,7 @@ def _base64_length(args: Arguments) -> int:
     return chars + max(chars - 1, 0) // 76
 
 
-@builtin(
-    "to_base64",
-    args=(BYTES, WARNINGS),
-    returns=types.STRING,
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.ASCII,
-    max_length=_base64_length,
-)
+@_encoding("to_base64", implicit=(WARNINGS,), max_length=_base64_length)
 def to_base64(data: bytes, warn: int) -> str | None:
     if is_too_long("to_base64", len(data) * 4 // 3, warn):
         return None
@@ -176,18 +167,16 @@ def compress(data: bytes) -> bytes:
     return len(data).to_bytes(4, "little") + zlib.compress(data) if data else b""
 
 
-def _uncompressed_length(data: bytes) -> int:
+@builtin("uncompressed_length", args=(BYTES,), returns=types.INT, display_width=10)
+def uncompressed_length(data: bytes) -> int:
     return int.from_bytes(data[:4], "little") & 0x3FFFFFFF if len(data) > 4 else 0
-
-
-builtin("uncompressed_length", args=(BYTES,), returns=types.INT, display_width=10)(_uncompressed_length)
 
 
 @builtin("uncompress", args=(BYTES,), returns=types.BINARY, max_length=unbounded_length, slow=True)
 def uncompress(data: bytes) -> bytes | None:
     if not data:
         return b""
-    size = _uncompressed_length(data)
+    size = uncompressed_length(data)
     if size > size_guard.MAX_RESULT_BYTES:
         return None
     stream = zlib.decompressobj()
@@ -199,15 +188,7 @@ def uncompress(data: bytes) -> bytes | None:
     return result if stream.eof and len(result) <= size else None
 
 
-@builtin(
-    "random_bytes",
-    args=(INT,),
-    returns=types.BINARY,
-    volatility=Volatility.VOLATILE,
-    is_random=True,
-    generated_column_exception=True,
-    max_length=1024,
-)
+@random_function("random_bytes", args=(INT,), returns=types.BINARY, generated_column_exception=True, max_length=1024)
 def random_bytes(length: int) -> bytes:
     """Return cryptographically secure bytes. Raises 1690 unless `length` is 1 to 1024."""
     if not 1 <= length <= 1024:
@@ -217,7 +198,7 @@ def random_bytes(length: int) -> bytes:
 
 #: The value of block_encryption_mode.
 ENCRYPTION_MODE = Implicit("VARCHAR")
-_aes = partial(builtin, args=(BYTES, BYTES, BYTES, ENCRYPTION_MODE), max_args=6, returns=types.BINARY)
+_aes = partial(builtin, args=(BYTES, BYTES, BYTES), implicit=(ENCRYPTION_MODE,), arity=(2, 6), returns=types.BINARY)
 
 
 def _cipher(key: bytes, vector: bytes, mode: str, function: str) -> Cipher[modes.ECB | modes.CBC]:
@@ -265,7 +246,7 @@ def _define_aes(settings: SessionSettings, e: FunctionCall) -> Expr:
 
 
 # MySQL returns NULL for a file that may not be read, and no file may be read here.
-declare(
+builtin(
     "load_file",
     args=(STRING,),
     returns=types.BINARY,
@@ -273,7 +254,4 @@ declare(
     volatility=Volatility.STABLE,
     sql="CASE WHEN {0} IS NULL THEN NULL ELSE CAST(NULL AS BLOB) END",
 )
-
-
-# The server reads no file for a client.
 row_rule("load_file")(lambda _, e: conversions.compute(e.type, lambda _: None, *e.args))

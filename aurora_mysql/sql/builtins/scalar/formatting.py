@@ -21,7 +21,7 @@ from aurora_mysql.sql.bound_tree.predicates import is_null
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import call_udf, defines
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS
-from aurora_mysql.sql.functions.registry import builtin, declare, string_like
+from aurora_mysql.sql.functions.registry import builtin, string_like
 from aurora_mysql.sql.lower.duckdb.calls import lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import as_unsigned
 from aurora_mysql.sql.type_rules import types
@@ -34,26 +34,16 @@ from aurora_mysql.sql.udf.size_guard import is_too_long
 _DIGITS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 
-@builtin(
-    "conv",
-    args=(STRING, INT, INT),
-    returns=types.STRING,
-    max_length=65,
-    refuses_geometry=True,
-)
+@builtin("conv", args=(STRING, INT, INT), returns=types.STRING, max_length=65, refuses_geometry=True)
 def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     """Convert between bases, in 64 bits. A negative base makes its number signed."""
     source, target = abs(from_base), abs(to_base)
     if not numeral or not 2 <= source <= 36 or not 2 <= target <= 36:
         return None
-    numeral, value = numeral.strip(string.whitespace).upper(), 0
-    for character in numeral.lstrip("+-"):
-        digit = _DIGITS.find(character)
-        if not 0 <= digit < source:
-            break
-        value = value * source + digit
-        if value >= 2**64:
-            break
+    numeral = numeral.strip(string.whitespace).upper()
+    significant = numeral.lstrip("+-").lstrip("0")[:65]  # In every base, 65 digits exceed 64 bits.
+    rest = significant.lstrip(_DIGITS[:source])
+    value = int(significant.removesuffix(rest) or "0", source)
     is_negative = numeral.startswith("-")
     if from_base < 0:
         value = min(value, 2**63 - (not is_negative))
@@ -91,16 +81,14 @@ def _define_conv(_: SessionSettings, e: FunctionCall) -> Expr:
     return call_udf(e.type, "my_conv", _make_numeral(e.args[0]), source, target)
 
 
-declare("bin", args=(STRING,), returns=types.STRING, max_length=65)
-
-
+builtin("bin", args=(STRING,), returns=types.STRING, max_length=65)
+builtin("oct", args=(STRING,), returns=types.STRING, max_length=65)
 lowers_call("bin")(lambda call: f"bin({as_unsigned(call.args[0])})" if call.args[0].type.integral else None)
-declare("oct", args=(STRING,), returns=types.STRING, max_length=65)
 
 
-defines("bin", "oct")(
-    lambda _, e: call_udf(e.type, "my_conv", _make_numeral(e.args[0]), 10, 2 if e.operation == "bin" else 8)
-)
+@defines("bin", "oct")
+def _define_fixed_base(_: SessionSettings, e: FunctionCall) -> Expr:
+    return call_udf(e.type, "my_conv", _make_numeral(e.args[0]), 10, 2 if e.operation == "bin" else 8)
 
 
 @builtin(
@@ -113,8 +101,7 @@ defines("bin", "oct")(
     is_keyword=True,
 )
 def format_(numeral: str, decimals: int, locale: str = "en_US") -> str:
-    with localcontext() as exact:
-        exact.prec = 400
+    with localcontext(prec=400):
         value = Decimal(numeral).quantize(Decimal(1).scaleb(-max(0, min(decimals, 30))), ROUND_HALF_UP)
     return (find_locale(locale) or get_locale(DEFAULT_LOCALE)).format_number(f"{value or value.copy_abs():f}")
 
@@ -126,12 +113,11 @@ def _define_format(_: SessionSettings, e: FunctionCall) -> Expr:
     if number.type.kind == "double":  # It is rounded half to even first: 0.25 becomes 0.2.
         places = Conversion(types.INT, (decimals,), target="count")
         number = call_udf(types.DOUBLE, "my_round_double", number, places, True)
-    names = (Coalesce(types.STRING, (make_text(one), make_constant("NULL"))) for one in e.args[2:])
-    locales = [call_udf(types.STRING, "my_known_locale", name, warns=True) for name in names]
-    return share(
-        [decimals],
-        call_udf(e.type, "my_format", make_stored_text(number), decimals, *locales or [make_constant(DEFAULT_LOCALE)]),
-    )
+    locale: Expr = make_constant(DEFAULT_LOCALE)
+    if len(e.args) > 2:
+        name = Coalesce(types.STRING, (make_text(e.args[2]), make_constant("NULL")))
+        locale = call_udf(types.STRING, "my_known_locale", name, warns=True)
+    return share([decimals], call_udf(e.type, "my_format", make_stored_text(number), decimals, locale))
 
 
 @udf("my_known_locale", ["VARCHAR", "BIGINT"], "VARCHAR")
@@ -144,27 +130,9 @@ def known_locale(name: str, session: int) -> str:
 
 
 @builtin(
-    "make_set",
-    args=(INT,),
-    rest=(STRING,),
-    min_args=2,
-    returns=string_like(slice(1, None)),
-    joins=slice(1, None),
-    bytewise=slice(1, None),
-    handles_null=True,
-    nullable=Nullable.IF_ANY_PART,
-    combines=slice(1, None),
-    max_length=lambda args: sum(args.chars[1:]) + len(args.chars) - 2,
-)
-def make_set(bits: int | None, *members: str | None) -> str | None:
-    if bits is None:
-        return None
-    return ",".join(member for bit, member in enumerate(members) if member is not None and bits >> bit & 1)
-
-
-@builtin(
     "export_set",
-    args=(INT, STRING, STRING, STRING, INT, WARNINGS),
+    args=(INT, STRING, STRING, STRING, INT),
+    implicit=(WARNINGS,),
     returns=string_like(slice(1, 2)),
     joins=slice(1, 4),
     bytewise=slice(1, 4),
@@ -199,8 +167,6 @@ def format_bytes(size: float) -> str:
     return _format_quantity(size, _BYTE_UNITS, 4)
 
 
+@builtin("format_pico_time", args=(DOUBLE,), returns=types.STRING, max_length=11)
 def format_duration_ps(picoseconds: float) -> str:
     return _format_quantity(picoseconds, _TIME_UNITS, 3)
-
-
-builtin("format_pico_time", args=(DOUBLE,), returns=types.STRING, max_length=11)(format_duration_ps)

@@ -9,7 +9,7 @@ from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.builtins.scalar.information import declare_session_call
+from aurora_mysql.sql.builtins.scalar.information import add_session_call, writer_action
 from aurora_mysql.sql.context.replica_control import parse_file_number
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -81,5 +81,5 @@ async def _wait_for_position(
     return moves
 
 
-declare_session_call(_wait_for_gtids, (1, 2), "wait_for_executed_gtid_set")
-declare_session_call(_wait_for_position, (2, 4), "source_pos_wait", "master_pos_wait")
+add_session_call(writer_action("wait_for_executed_gtid_set", arity=(1, 2)), _wait_for_gtids)
+add_session_call(writer_action("source_pos_wait", aliases=("master_pos_wait",), arity=(2, 4)), _wait_for_position)

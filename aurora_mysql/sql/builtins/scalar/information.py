@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Unpack
 
 from sqlglot import exp
 
@@ -20,25 +19,24 @@ from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree.calls import FunctionCall, PythonCall, SessionValue
+from aurora_mysql.sql.bound_tree.calls import FunctionCall, PythonCall
 from aurora_mysql.sql.bound_tree.conversions import make_double
 from aurora_mysql.sql.bound_tree.effects import SessionCall, SessionFunction
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Relabel, Unsupported, make_constant
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
-from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.context import named_locks
-from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.parameters import ANY
 from aurora_mysql.sql.functions.registry import (
     FIRST,
     UNLIMITED,
-    CommonProperties,
+    Function,
     Volatility,
     builtin,
-    declare,
+    random_function,
     special,
 )
 from aurora_mysql.sql.functions.row_calls import SessionRowCall, sleep
@@ -56,122 +54,73 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.literals import string_double
-from aurora_mysql.sql.type_rules.types import SqlType
 
-#: Given the plan's context, returns the function that reads a value from a session.
-_Reader = Callable[[PlanContext], Callable[[SessionContext], Value]]
+_stable = partial(builtin, returns=types.STRING, volatility=Volatility.STABLE)
+_account = partial(_stable, max_length=288, charset=ResultCharset.SYSTEM, allowed_in_default=False)
+_previous_count = partial(
+    builtin, returns=types.INT, volatility=Volatility.SESSION_STATE, nullable=Nullable.NEVER, allowed_in_default=False
+)
 
-
-def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> SessionValue:
-    return bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
-
-
-def _bind_value(reader: _Reader, is_system_constant: bool, binder: Binder, e: FunctionCall) -> Expr:
-    plan_ctx = binder.context.plan_ctx
-    if e.operation == "current_user" and (definer := plan_ctx.needs.security_ctx.account) is not None:
-        result: Expr = Relabel(e.type, (make_constant("@".join(definer)),), operation=e.operation, has_literals=True)
-    else:
-        result = _bind_read(e, reader(plan_ctx))
-    result.is_system_constant = is_system_constant
-    return result
-
-
-def _session_value(
-    *names: str,
-    t: SqlType,
-    reader: _Reader,
-    volatility: Volatility = Volatility.STABLE,
-    system: bool = False,
-    **properties: Unpack[CommonProperties],
-) -> None:
-    """Register a function without arguments. `system`: its string has the coercibility of a system constant."""
-    declare(*names, arity=0, returns=t, volatility=volatility, **properties)
-    binds_call(names[0])(partial(_bind_value, reader, system))
-
-
-def _session(read: Callable[[SessionContext], Value]) -> _Reader:
-    return lambda plan_ctx: read
-
-
-def _variable(name: str) -> _Reader:
-    return lambda plan_ctx: partial(plan_ctx.services.variables.get, name)
-
-
-def _current_role(plan_ctx: PlanContext) -> Callable[[SessionContext], Value]:
-    engine = plan_ctx.engine
-
-    def read(ctx: SessionContext) -> str:
-        accounts = accounts_of(engine.catalog, ctx)
-        return ",".join(quote_account(*role) for role in ctx.roles if role in accounts) or "NONE"
-
-    return read
-
-
-_system_string = partial(_session_value, t=types.STRING, system=True)
-_system_string(
+_stable(
     "database",
-    "schema",
-    reader=_session(lambda ctx: ctx.database or None),
+    aliases=("schema",),
     max_length=34,
     opcode=opcodes.Session.DATABASE,
     is_replication_safe=True,
     is_keyword=True,
 )
-
-_account = partial(_system_string, max_length=288, charset=ResultCharset.SYSTEM, allowed_in_default=False)
-_account(
-    "user",
-    "session_user",
-    "system_user",
-    reader=_session(lambda ctx: ctx.session_user),
-    is_keyword=("user",),
-    opcode=opcodes.Session.USER,
+_account("user", aliases=("session_user", "system_user"), opcode=opcodes.Session.USER, is_keyword=("user",))
+_account("current_user", opcode=opcodes.Session.CURRENT_USER, is_keyword=True)
+_stable("version", nullable=Nullable.NEVER, allowed_in_default=False)
+_stable("aurora_version")
+_stable("current_role")
+_stable("connection_id", returns=types.INT, opcode=opcodes.Session.CONNECTION_ID, nullable=Nullable.NEVER)
+_stable(
+    "ps_current_thread_id", returns=types.UINT, opcode=opcodes.Session.CONNECTION_ID, generated_column_exception=True
 )
-_account(
-    "current_user", reader=_session(lambda ctx: ctx.current_user), opcode=opcodes.Session.CURRENT_USER, is_keyword=True
-)
-_system_string("version", reader=_variable("version"), nullable=Nullable.NEVER, allowed_in_default=False)
-_session_value("aurora_version", t=types.STRING, reader=_variable("aurora_version"))
-_session_value("current_role", t=types.STRING, reader=_current_role)
-_session_value(
-    "connection_id",
-    t=types.INT,
-    reader=_session(lambda ctx: ctx.connection_id),
-    opcode=opcodes.Session.CONNECTION_ID,
-    nullable=Nullable.NEVER,
-)
-_session_value(
-    "ps_current_thread_id",
-    t=types.UINT,
-    reader=_session(lambda ctx: ctx.connection_id),
-    opcode=opcodes.Session.CONNECTION_ID,
-    generated_column_exception=True,
-)
-
-_previous_count = partial(
-    _session_value, t=types.INT, volatility=Volatility.SESSION_STATE, nullable=Nullable.NEVER, allowed_in_default=False
-)
-
-_previous_count(
-    "row_count", reader=_session(lambda ctx: ctx.row_count), opcode=opcodes.Session.ROW_COUNT, is_keyword=True
-)
-_previous_count("found_rows", reader=_session(lambda ctx: ctx.found_rows), opcode=opcodes.Session.FOUND_ROWS)
+_previous_count("row_count", opcode=opcodes.Session.ROW_COUNT, is_keyword=True)
+_previous_count("found_rows", opcode=opcodes.Session.FOUND_ROWS)
 
 
-@builtin(
-    "uuid_short",
-    returns=types.UINT,
-    volatility=Volatility.VOLATILE,
-    is_random=True,
-    needs_writer=True,
-    sql="(hash(uuid()) >> 1)",
-    nullable=Nullable.NEVER,
+def _read_roles(services: InstanceServices, ctx: SessionContext) -> str:
+    accounts = accounts_of(services.engine.catalog, ctx)
+    return ",".join(quote_account(*role) for role in ctx.roles if role in accounts) or "NONE"
+
+
+_READERS: dict[str, Callable[[InstanceServices, SessionContext], Value]] = {
+    "database": lambda _, ctx: ctx.database or None,
+    "user": lambda _, ctx: ctx.session_user,
+    "current_user": lambda _, ctx: ctx.current_user,
+    "version": lambda services, ctx: services.variables.get("version", ctx),
+    "aurora_version": lambda services, ctx: services.variables.get("aurora_version", ctx),
+    "current_role": _read_roles,
+    "connection_id": lambda _, ctx: ctx.connection_id,
+    "ps_current_thread_id": lambda _, ctx: ctx.connection_id,
+    "row_count": lambda _, ctx: ctx.row_count,
+    "found_rows": lambda _, ctx: ctx.found_rows,
+}
+
+
+@binds_call(*_READERS)
+def _bind_value(binder: Binder, e: FunctionCall) -> Expr:
+    plan_ctx = binder.context.plan_ctx
+    if e.operation == "current_user" and (definer := plan_ctx.needs.security_ctx.account) is not None:
+        result: Expr = Relabel(e.type, (make_constant("@".join(definer)),), operation=e.operation, has_literals=True)
+    else:
+        read = partial(_READERS[e.operation], plan_ctx.services)
+        result = bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
+    result.is_system_constant = e.operation in ("database", "user", "current_user", "version")
+    return result
+
+
+@random_function(
+    "uuid_short", returns=types.UINT, needs_writer=True, sql="(hash(uuid()) >> 1)", nullable=Nullable.NEVER
 )
 def uuid_short() -> int:
     return int.from_bytes(os.urandom(8), "big") >> 1
 
 
-declare("roles_graphml", arity=0, volatility=Volatility.STABLE)
+builtin("roles_graphml", volatility=Volatility.STABLE)
 
 
 @binds_call("roles_graphml")
@@ -179,7 +128,7 @@ def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
     raise unsupported("ROLES_GRAPHML")
 
 
-declare("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True, allowed_in_default=False)
+builtin("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True, allowed_in_default=False)
 
 
 @binds_call("values")
@@ -206,7 +155,7 @@ def _call_for_row(call: SqlCall, *args: TypedSql) -> str:
     return write_row_call("my_call_int", call.lowering, number, args)
 
 
-declare(
+builtin(
     "last_insert_id",
     arity=(0, 1),
     returns=types.UINT,
@@ -233,7 +182,7 @@ async def _store_for_row(_: Engine | None, ctx: SessionContext, values: list[int
 def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> Expr | None:
     """With an argument, the function returns it and stores it as if it had been generated."""
     if not e.args:
-        result = _bind_read(e, lambda ctx: ctx.last_insert_id)
+        result = bind_session_value(e.operation, lambda ctx, _: ctx.last_insert_id, e.type)
         result.is_stateful = binder.state is not None and binder.state.stores_insert_id
         return result
     e.is_stateful = True
@@ -244,13 +193,9 @@ def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> Expr | None:
 
 @row_rule("last_insert_id")
 def _build_last_insert_id(_: RowContext, e: FunctionCall) -> Expr:
-    def store(run: Run, value: int | None) -> int | None:
-        return store_insert_id(run.ctx, value)
-
     (value,) = e.args
-    return PythonCall(
-        e.type, (value if value.type.integral else to_int(value),), function=PythonFunction(store), is_stateful=True
-    )
+    store = PythonFunction(lambda run, number: store_insert_id(run.ctx, number))
+    return PythonCall(e.type, (value if value.type.integral else to_int(value),), function=store, is_stateful=True)
 
 
 @lowers_call("last_insert_id")
@@ -261,8 +206,8 @@ def _lower_last_insert_id(call: SqlCall) -> str:
     return call.builder.bind_session_value(lambda ctx, _: store_insert_id(ctx, value), types.UINT)
 
 
-_action = partial(declare, returns=types.INT, volatility=Volatility.VOLATILE)
-_action("benchmark", arity=2, args=(ANY, ANY), sql="CAST(0 AS BIGINT)", display_width=1)
+_action = partial(builtin, returns=types.INT, volatility=Volatility.VOLATILE)
+_action("benchmark", args=(ANY, ANY), sql="CAST(0 AS BIGINT)", display_width=1)
 row_rule("benchmark")(lambda _, e: Constant(e.type, value=0))
 _action("sleep", arity=1, pins=FIRST, nullable=Nullable.NEVER, needs_constants=True)
 
@@ -316,45 +261,32 @@ def _bind_session_call(function: Callable[..., Awaitable[Value]], binder: Binder
     return result
 
 
-def declare_session_call(
-    run: Callable[..., Awaitable[Value]],
-    arity: int | tuple[int, int],
-    *names: str,
-    **properties: Unpack[CommonProperties],
-) -> None:
-    """Register `run(services, ctx, *arguments)`, which uses the writer's state and returns an integer."""
-    properties["needs_writer"] = True
-    _action(*names, arity=arity, **properties)
-    binds_call(names[0])(partial(_bind_session_call, run))
-    lowers_call(names[0])(lambda call: _call_for_row(call, *call.args))
+def add_session_call(function: Function, run: Callable[..., Awaitable[Value]]) -> None:
+    """Let `run(services, ctx, *arguments)` compute a function that returns an integer."""
+    binds_call(function.name)(partial(_bind_session_call, run))
+    lowers_call(function.name)(lambda call: _call_for_row(call, *call.args))
 
 
-def _lock_function(name: str, arity: int, call: Callable[..., Value], **properties: Unpack[CommonProperties]) -> None:
-    """Register `call(engine, ctx, *arguments)`."""
+def _add_lock_call(function: Function, call: Callable[..., Value]) -> None:
+    """Let `call(engine, ctx, *arguments)` compute a function."""
 
     async def run(services: InstanceServices, ctx: SessionContext, *values: Value) -> Value:
         result = call(services.engine, ctx, *values)
         return await result if isinstance(result, Awaitable) else result
 
-    declare_session_call(run, arity, name, **properties)
+    add_session_call(function, run)
 
 
-_lock_function("get_lock", 2, named_locks.get_lock, display_width=1)
-_lock_function("release_lock", 1, named_locks.release_lock, display_width=1, allowed_in_default=False)
-_lock_function("release_all_locks", 0, named_locks.release_all_locks, allowed_in_default=False)
-_lock_function(
-    "is_free_lock",
-    1,
-    lambda engine, ctx, name: named_locks.is_free_lock(engine, name),
-    display_width=1,
-    allowed_in_default=False,
-)
+#: Registers a function that uses the writer's state.
+writer_action = partial(_action, needs_writer=True)
+_lock = partial(writer_action, arity=1, allowed_in_default=False)
+_add_lock_call(writer_action("get_lock", arity=2, display_width=1), named_locks.get_lock)
+_add_lock_call(_lock("release_lock", display_width=1), named_locks.release_lock)
+_add_lock_call(_lock("release_all_locks", arity=0), named_locks.release_all_locks)
+_add_lock_call(_lock("is_free_lock", display_width=1), lambda engine, _, name: named_locks.is_free_lock(engine, name))
+_add_lock_call(_lock("is_used_lock"), lambda engine, _, name: named_locks.is_used_lock(engine, name))
 
-_lock_function(
-    "is_used_lock", 1, lambda engine, ctx, name: named_locks.is_used_lock(engine, name), allowed_in_default=False
-)
-
-special("default", DEFAULT_OF.lower())
+special("default", aliases=(DEFAULT_OF.lower(),))
 row_rule("default")(lambda _, e: Unsupported(e.type))
 
 

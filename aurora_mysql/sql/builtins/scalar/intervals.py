@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
 
 from sqlglot import exp
 
@@ -19,7 +18,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, make_con
 from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null
 from aurora_mysql.sql.functions.definitions import call_udf
-from aurora_mysql.sql.functions.registry import special
+from aurora_mysql.sql.functions.registry import FUNCTIONS, special
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.casts import cast_signed
@@ -68,21 +67,19 @@ _DATE_CHARS, _DATETIME_CHARS = 10, 19
 #: An unsigned number with this many digits fits a BIGINT.
 _BIGINT_DIGITS = 18
 
-special("adddate", "date_add", arity=2, shifts_date=True, is_keyword=True)
-special("subdate", "date_sub", arity=2, shifts_date=True, is_keyword=True)
+special("adddate", aliases=("date_add",), arity=2, shifts_date=True, is_keyword=True)
+special("subdate", aliases=("date_sub",), arity=2, shifts_date=True, is_keyword=True)
 special("timestampadd", arity=3, shifts_date=True, is_keyword=True)
 
 
-def _bind_date_add(sign: int, binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
+@binds_syntax("adddate", "subdate")
+def _bind_date_add(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     """Bind a function of a value and an interval, or a number of days."""
     value, step = node.expressions
+    sign = 1 if FUNCTIONS[node.name.lower()].name == "adddate" else -1
     if isinstance(step, exp.Interval):
         return bind_interval(binder, value, step, sign, scope)
     return bind_shift(binder, binder.bind(value, scope), binder.bind(step, scope), "DAY", sign)
-
-
-binds_syntax("adddate")(partial(_bind_date_add, 1))
-binds_syntax("subdate")(partial(_bind_date_add, -1))
 
 
 @binds_syntax("timestampadd")
@@ -118,28 +115,17 @@ def _build_shift(_: RowContext, e: FunctionCall) -> Expr:
     if t.kind == "time":
         return call_udf(t, "my_time_add", value, to_text(amount), unit, sign, warns=True)
     if not is_simple:
-        shifted = call_udf(
-            types.datetime(6),
-            "my_date_add",
-            to_calendar_datetime(value, warns=True),
-            to_text(amount),
-            unit,
-            sign,
-            warns=True,
-        )
+        start = to_calendar_datetime(value, warns=True)
+        shifted = call_udf(types.datetime(6), "my_date_add", start, to_text(amount), unit, sign, warns=True)
         return cast(t, shifted, opcodes.Convert.DATE) if t.kind == "date" else shifted
     shared: list[Expr] = []
     if amount.type.kind == "string":
         amount = call(types.INT, opcodes.Convert.INT, amount, fallback=udf("my_int", warns=True))
         amount = Case(types.INT, (is_null(value), make_constant(None), amount))  # NULL needs no warning about it
         shared.append(value)
-    result = call(
-        types.datetime(t.scale),
-        make_shift_opcode(unit, sign),
-        value if value.type.kind == "string" else check_date(value),
-        amount,
-        fallback=zero_fallbacks.make_shift_fallback(unit, sign),
-    )
+    start = value if value.type.kind == "string" else check_date(value)
+    fallback = zero_fallbacks.make_shift_fallback(unit, sign)
+    result = call(types.datetime(t.scale), make_shift_opcode(unit, sign), start, amount, fallback=fallback)
     if t.kind == "datetime":
         return share(shared, result)
     date = cast(types.DATE, result, opcodes.Convert.DATE)
@@ -174,11 +160,8 @@ def _amount_string_sql(amount: TypedSql, unit: str) -> str:
     """Return the amount for a UDF. A number is rounded to whole units, except for seconds and compound units."""
     if unit == "SECOND" and amount.type.kind in ("decimal", "wide"):
         # This includes a quotient's digits beyond its displayed scale.
-        return (
-            f"my_wide_text({amount.sql}, {WIDE_SCALE})"
-            if amount.type.kind == "wide"
-            else f"CAST({amount.sql} AS VARCHAR)"
-        )
+        is_wide = amount.type.kind == "wide"
+        return f"my_wide_text({amount.sql}, {WIDE_SCALE})" if is_wide else f"CAST({amount.sql} AS VARCHAR)"
     is_rounded = amount.type.numeric and "_" not in unit and unit != "SECOND"
     return as_string(TypedSql(as_integer(amount), types.INT) if is_rounded else amount)
 
@@ -208,13 +191,9 @@ def _lower_shift(call: SqlCall) -> str:
         # A string literal that is a date: compute with the date, and format the result.
         date = TypedSql(f"CAST({text_literal(value.constant)} AS DATE)", types.DATE)
         return as_string(TypedSql(f"CAST({shift_date(date, None)} AS DATE)", types.DATE))
-    if value.type.numeric:
-        string = f"my_number_digits({as_digits(value)}, {WARN})"
-    else:
-        # The result of ADDTIME may be a time, which counts as a time of today.
-        string = temporal_string(
-            TypedSql(as_calendar_datetime(value), types.datetime(6)) if value.may_be_time else value
-        )
+    if value.may_be_time:  # a time from ADDTIME counts as a time of today
+        value = TypedSql(as_calendar_datetime(value), types.datetime(6))
+    string = f"my_number_digits({as_digits(value)}, {WARN})" if value.type.numeric else temporal_string(value)
     return f"my_date_add_text({string}, {udf_arguments})"
 
 
@@ -261,12 +240,8 @@ def _bind_timestampdiff(binder: Binder, node: exp.Anonymous, scope: Scope) -> Ex
 
 @row_rule("timestampdiff")
 def _build_timestampdiff(_: RowContext, e: FunctionCall) -> Expr:
-    return call(
-        e.type,
-        make_count_opcode(e.keywords[0]),
-        *map(check_calendar_date, e.args),
-        fallback=zero_fallbacks.TO_NULL,
-    )
+    dates = map(check_calendar_date, e.args)
+    return call(e.type, make_count_opcode(e.keywords[0]), *dates, fallback=zero_fallbacks.TO_NULL)
 
 
 def write_timestampdiff(unit: str, first: str, second: str, slow: str) -> str:

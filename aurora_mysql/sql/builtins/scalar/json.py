@@ -19,7 +19,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import Expr, make_constant, share
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
-from aurora_mysql.sql.functions.registry import ALL, FIRST, FUNCTIONS, builtin, first_length
+from aurora_mysql.sql.functions.registry import ALL, FIRST, FUNCTIONS, UNLIMITED, builtin, first_length
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, as_string, evaluate_once
@@ -31,10 +31,10 @@ from aurora_mysql.sql.type_rules.column_rules import BIGINT_CHARS
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json import compare, json_quote, loads, order_key, parse_argument, parse_string
 from aurora_mysql.sql.udf.json_path import (
+    child_path,
     expand_path,
     find,
     has_wildcard,
-    member_path,
     parse_path,
     parse_simple_path,
     value_at,
@@ -46,17 +46,14 @@ JSON_STRING = SqlType("string", collation="utf8mb4_bin", coercible=True)
 
 #: Registers a function that returns a document and receives NULL arguments.
 document_function = partial(builtin, returns=types.JSON, handles_null=True)
+#: Registers a function whose first argument must be JSON or text.
+_reader = partial(builtin, args=(DOCUMENT,), documents=FIRST)
+_predicate = partial(_reader, returns=types.BOOL, display_width=BIGINT_CHARS)
 
 
 def _key_order(key: str) -> tuple[int, bytes]:
+    """Return the position of a member in MySQL's order: by the length of its key, then by its bytes."""
     return len(encoded := key.encode()), encoded
-
-
-def _sort_keys(value: JsonNode) -> JsonNode:
-    """Order the members of all objects as MySQL does: by the length of the key, then by its bytes."""
-    if isinstance(value, dict):
-        return {key: _sort_keys(value[key]) for key in sorted(value, key=_key_order)}
-    return [_sort_keys(item) for item in value] if isinstance(value, list) else value
 
 
 @row_rule("json_extract", "json_unquote", "json_length")
@@ -66,14 +63,11 @@ def _build_json(context: RowContext, e: FunctionCall) -> Expr:
     return build_declared(e) if is_usual else call_python(e)
 
 
-@builtin(
+@_reader(
     "json_extract",
-    args=(DOCUMENT,),
     rest=(STRING,),
-    min_args=2,
     returns=types.JSON,
     pins=lambda args: args[1:] if len(args) == 2 and args[0].type.kind == "json" else (),
-    documents=FIRST,
     folds=True,
     opcode=opcodes.Json.EXTRACT,
 )
@@ -111,14 +105,7 @@ def extract_sql(document: TypedSql, path: TypedSql) -> str:
 lowers_call("json_extract")(lambda call: extract_sql(*call.args) if len(call.args) == 2 else None)
 
 
-@builtin(
-    "json_unquote",
-    args=(STRING,),
-    returns=JSON_STRING,
-    documents=FIRST,
-    max_length=first_length,
-    opcode=opcodes.Json.UNQUOTE,
-)
+@_reader("json_unquote", args=(STRING,), returns=JSON_STRING, max_length=first_length, opcode=opcodes.Json.UNQUOTE)
 def json_unquote(value: str) -> str:
     if len(value) < 2 or value[0] != '"' or value[-1] != '"':
         return value
@@ -129,12 +116,11 @@ def json_unquote(value: str) -> str:
 
 
 lowers_call("json_unquote")(lambda call: duckdb_forms.json_unquote(as_string(call.args[0])))
-builtin(
+_reader(
     "json_quote",
     args=(STRING,),
     returns=JSON_STRING,
     opcode=opcodes.Json.QUOTE,
-    documents=FIRST,
     may_be_long=True,
     max_length=lambda args: 6 * args.chars[0] + 2,
 )(json_quote)
@@ -169,7 +155,7 @@ def _build_valid(_: RowContext, e: FunctionCall) -> Expr:
 lowers_call("json_valid")(lambda call: "FALSE" if call.args[0].type.numeric else None)
 
 
-@builtin("json_length", args=(STRING, STRING), returns=types.INT, documents=FIRST, opcode=opcodes.Json.LENGTH)
+@_reader("json_length", args=(STRING, STRING), returns=types.INT, opcode=opcodes.Json.LENGTH)
 def json_length(document: str, path: str = "$") -> int | None:
     matches = find(parse_argument(document, 1, "json_length"), path)
     if not matches:
@@ -195,7 +181,7 @@ def _lower_json_length(call: SqlCall) -> str | None:
     return write_json_length(call.args[0].sql, call.udf_call())
 
 
-@builtin("json_depth", args=(STRING,), returns=types.INT, documents=FIRST)
+@_reader("json_depth", args=(STRING,), returns=types.INT)
 def json_depth(document: str) -> int:
     return _depth(parse_argument(document, 1, "json_depth"))
 
@@ -205,7 +191,7 @@ def _depth(value: JsonNode) -> int:
     return 1 + max(map(_depth, children), default=0)
 
 
-@builtin("json_keys", args=(STRING, STRING), returns=types.JSON, documents=FIRST)
+@_reader("json_keys", args=(STRING, STRING), returns=types.JSON)
 def json_keys(document: str, path: str = "$") -> str | None:
     matches = find(parse_argument(document, 1, "json_keys"), path)
     return dump_json(sorted(matches[0], key=_key_order)) if matches and isinstance(matches[0], dict) else None
@@ -217,7 +203,7 @@ _TYPE_NAMES = {
 }  # fmt: skip
 
 
-@builtin("json_type", args=(DOCUMENT,), returns=JSON_STRING, max_length=17, documents=FIRST)
+@_reader("json_type", returns=JSON_STRING, max_length=17)
 def json_type(document: str) -> str:
     value = parse_argument(document, 1, "json_type")
     if isinstance(value, TaggedString):
@@ -225,9 +211,9 @@ def json_type(document: str) -> str:
     return "UNSIGNED INTEGER" if isinstance(value, int) and value >= 2**63 else _TYPE_NAMES[type(value)]
 
 
-@builtin("json_pretty", args=(DOCUMENT,), returns=JSON_STRING, documents=FIRST)
+@_reader("json_pretty", returns=JSON_STRING)
 def json_pretty(document: str) -> str:
-    return strip_tags(_indent(_sort_keys(parse_argument(document, 1, "json_pretty")), "\n"))
+    return strip_tags(_indent(parse_argument(document, 1, "json_pretty"), "\n"))
 
 
 def _indent(value: JsonNode, newline: str) -> str:
@@ -236,7 +222,7 @@ def _indent(value: JsonNode, newline: str) -> str:
     inner = newline + "  "
     if isinstance(value, list):
         return "[" + ",".join(inner + _indent(item, inner) for item in value) + newline + "]"
-    members = (f"{inner}{dump_json(key)}: {_indent(item, inner)}" for key, item in value.items())
+    members = (f"{inner}{dump_json(key)}: {_indent(value[key], inner)}" for key in sorted(value, key=_key_order))
     return "{" + ",".join(members) + newline + "}"
 
 
@@ -259,14 +245,7 @@ def _contains(target: JsonNode, candidate: JsonNode) -> bool:
     return _is_equal(target, candidate)
 
 
-@builtin(
-    "json_contains",
-    args=(DOCUMENT, DOCUMENT, STRING),
-    returns=types.BOOL,
-    display_width=BIGINT_CHARS,
-    documents=slice(2),
-    opcode=opcodes.Json.CONTAINS,
-)
+@_predicate("json_contains", args=(DOCUMENT, DOCUMENT, STRING), documents=slice(2), opcode=opcodes.Json.CONTAINS)
 def json_contains(document: str, candidate: str, path: str = "$") -> bool | None:
     matches = value_at(parse_argument(document, 1, "json_contains"), parse_simple_path(path))
     return _contains(matches[0], parse_argument(candidate, 2, "json_contains")) if matches else None
@@ -295,15 +274,7 @@ def _wants_all(mode: str, function: str) -> bool:
     return mode.lower() == "all"
 
 
-@builtin(
-    "json_contains_path",
-    args=(STRING, STRING),
-    rest=(STRING,),
-    min_args=3,
-    returns=types.BOOL,
-    display_width=BIGINT_CHARS,
-    documents=FIRST,
-)
+@_predicate("json_contains_path", args=(STRING, STRING), rest=(STRING,))
 def json_contains_path(document: str, mode: str, *paths: str) -> bool:
     root = parse_argument(document, 1, "json_contains_path")
     quantifier = all if _wants_all(mode, "json_contains_path") else any
@@ -333,7 +304,14 @@ def as_array(value: JsonNode) -> list[JsonNode]:
     return value if isinstance(value, list) else [value]
 
 
-@document_function("json_search", args=(DOCUMENT, STRING, STRING, STRING), rest=(STRING,), slow=True, documents=FIRST)
+@document_function(
+    "json_search",
+    args=(DOCUMENT, STRING, STRING, STRING),
+    rest=(STRING,),
+    arity=(3, UNLIMITED),
+    slow=True,
+    documents=FIRST,
+)
 def json_search(
     document: str | None, mode: str | None, pattern: str | None, escape: str | None = "\\", *paths: str | None
 ) -> str | None:
@@ -348,12 +326,9 @@ def json_search(
 
     def visit(value: JsonNode, path: str, is_searched: bool) -> None:
         is_searched = is_searched or path in searched
-        if isinstance(value, dict):
-            for key, child in value.items():
-                visit(child, member_path(path, key), is_searched)
-        elif isinstance(value, list):
-            for index, child in enumerate(value):
-                visit(child, f"{path}[{index}]", is_searched)
+        if isinstance(value, dict | list):
+            for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+                visit(child, child_path(path, key), is_searched)
         elif type(value) is str and is_searched and like(value, pattern, escape or "\\", True):
             matches.append(path)
 

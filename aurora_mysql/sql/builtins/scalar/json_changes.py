@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial, reduce
 
 from aurora_mysql.catalog.values.json_format import dump_json
@@ -16,7 +16,7 @@ from aurora_mysql.sql.bound_tree.operators import Coalesce
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.builtins.scalar.json import as_array, document_function
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
-from aurora_mysql.sql.functions.registry import ALL, FIRST, builtin
+from aurora_mysql.sql.functions.registry import ALL, FIRST, UNLIMITED, builtin
 from aurora_mysql.sql.lower.duckdb.calls import lowers_call
 from aurora_mysql.sql.lower.rows.calls import call_python, convert_arguments, find_body, row_rule
 from aurora_mysql.sql.lower.rows.expansion import RowContext
@@ -35,7 +35,7 @@ def _or_null(value: Expr) -> Expr:
     return Coalesce(types.JSON, (value, make_constant("null")))
 
 
-@document_function("json_object", rest=(STRING, JSON_VALUE))
+@document_function("json_object", rest=(STRING, JSON_VALUE), arity=(0, UNLIMITED))
 def json_object(*pairs: str | None) -> str:
     if None in pairs[::2]:
         raise mysql_error(ER.JSON_DOCUMENT_NULL_KEY)
@@ -44,12 +44,9 @@ def json_object(*pairs: str | None) -> str:
 
 @row_rule("json_object")
 def _build_json_object(context: RowContext, e: FunctionCall) -> Expr:
-    keys, values = e.args[::2], e.args
-    if not all(arg.is_literal and arg.type.kind == "string" for arg in keys):
+    if not all(key.is_literal and key.type.kind == "string" for key in e.args[::2]):
         return call_python(e)
-    operands: Sequence[Expr] = [
-        _or_null(to_json(value)) if at % 2 else to_json(value) for at, value in enumerate(values)
-    ]
+    operands = [_or_null(to_json(one)) if at % 2 else to_json(one) for at, one in enumerate(e.args)]
     body = find_body(e)
     assert body is not None
 
@@ -63,7 +60,7 @@ def _build_json_object(context: RowContext, e: FunctionCall) -> Expr:
 lowers_call("json_object")(lambda call: None if call.args else "'{}'")
 
 
-@document_function("json_array", rest=(JSON_VALUE,))
+@document_function("json_array", rest=(JSON_VALUE,), arity=(0, UNLIMITED))
 def json_array(*values: str | None) -> str:
     return dump_json([_load_value(value) for value in values])
 
@@ -79,7 +76,7 @@ def _build_json_array(context: RowContext, e: FunctionCall) -> Expr:
 def _modifier(name: str, modify: Callable[[JsonNode, str, JsonNode], JsonNode], *, folds: bool = True) -> None:
     """Register a function of a document and pairs of a path and a value. `modify` returns the new root for one pair."""
 
-    @document_function(name, args=(DOCUMENT,), rest=(STRING, JSON_VALUE), min_args=3, documents=FIRST, folds=folds)
+    @document_function(name, args=(DOCUMENT,), rest=(STRING, JSON_VALUE), documents=FIRST, folds=folds)
     def evaluate(document: str | None, *pairs: str | None) -> str | None:
         if document is None or None in pairs[::2]:
             return None
@@ -120,7 +117,7 @@ def _build_json_set(context: RowContext, e: FunctionCall) -> Expr:
     return call(e.type, opcodes.Json.SET, document, *operands, fallback=find_body(e))
 
 
-@builtin("json_remove", args=(DOCUMENT,), rest=(STRING,), min_args=2, returns=types.JSON, documents=FIRST, folds=True)
+@builtin("json_remove", args=(DOCUMENT,), rest=(STRING,), returns=types.JSON, documents=FIRST, folds=True)
 def json_remove(document: str, *paths: str) -> str:
     root = parse_argument(document, 1, "json_remove")
     for path in paths:
@@ -136,17 +133,18 @@ def json_remove(document: str, *paths: str) -> str:
     return dump_json(root)
 
 
+_merging = partial(builtin, args=(DOCUMENT,), rest=(DOCUMENT,), returns=types.JSON, documents=ALL)
+
+
 def _merge(first: JsonNode, second: JsonNode) -> JsonNode:
     if isinstance(first, dict) and isinstance(second, dict):
         return first | {key: _merge(first[key], value) if key in first else value for key, value in second.items()}
     return [*as_array(first), *as_array(second)]
 
 
-@builtin("json_merge_preserve", "json_merge", rest=(DOCUMENT,), min_args=2, returns=types.JSON, documents=ALL)
+@_merging("json_merge_preserve", aliases=("json_merge",))
 def json_merge_preserve(*documents: str) -> str:
-    roots = (
-        parse_argument(document, position, "json_merge_preserve") for position, document in enumerate(documents, 1)
-    )
+    roots = (parse_argument(text, position, "json_merge_preserve") for position, text in enumerate(documents, 1))
     return dump_json(reduce(_merge, roots))
 
 
@@ -162,7 +160,7 @@ def _patch(target: JsonNode, patch: JsonNode) -> JsonNode:
     return result
 
 
-@document_function("json_merge_patch", rest=(DOCUMENT,), min_args=2, documents=ALL, folds=True)
+@_merging("json_merge_patch", handles_null=True, folds=True)
 def json_merge_patch(*documents: str | None) -> str | None:
     """A NULL makes the result NULL, unless a later patch is not an object and so replaces everything before it."""
     root, is_known = None, False

@@ -27,7 +27,7 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison, Or, is_null
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.builtins.scalar.json import JSON_STRING, extract_sql
 from aurora_mysql.sql.functions.definitions import call_udf
-from aurora_mysql.sql.functions.registry import FIRST, FUNCTIONS, declare, special
+from aurora_mysql.sql.functions.registry import FIRST, FUNCTIONS, builtin, special
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.casts import cast
@@ -59,7 +59,7 @@ def _value_length(args: Arguments) -> int:
     return max(512, 6 * sum(args.chars))
 
 
-declare("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2), max_length=_value_length, documents=FIRST)
+builtin("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2), max_length=_value_length, documents=FIRST)
 lowers_call("json_value")(lambda call: _unquote_sql(_only_match_sql(*call.args)))
 
 
@@ -84,10 +84,11 @@ def _find_in_text(document: str, path: str) -> list[JsonNode] | None:
         return None
 
 
-def _find_only_match(document: Expr, path: Expr) -> Expr:
+def _extract(udf_name: str, document: Expr, path: Expr) -> Expr:
+    """Call a UDF that extracts a value, or the opcode if the document is normalized."""
     if document.type.kind != "json":
-        return call_udf(types.JSON, "my_json_only_match", document, path)
-    return call(types.JSON, opcodes.Json.EXTRACT, document, path, fallback=conversions.udf("my_json_only_match"))
+        return call_udf(types.JSON, udf_name, document, path)
+    return call(types.JSON, opcodes.Json.EXTRACT, document, path, fallback=conversions.udf(udf_name))
 
 
 def _is_json_null(member: Expr) -> Expr:
@@ -100,7 +101,7 @@ def _unquote(member: Expr) -> Expr:
 
 @row_rule("json_value")
 def _build_json_value(_: RowContext, e: FunctionCall) -> Expr:
-    member = _find_only_match(to_document(e.args[0]), to_text(e.args[1]))
+    member = _extract("my_json_only_match", to_document(e.args[0]), to_text(e.args[1]))
     return share([member], Case(e.type, (_is_json_null(member), make_constant(None), _unquote(member))))
 
 
@@ -130,11 +131,8 @@ def _count_whole_digits(returning: BoundCast) -> int:
 
 def _make_range_error(returning: BoundCast | None) -> MySQLError:
     name = "string" if returning is None else returning.target
-    return mysql_error(
-        ER.DATA_OUT_OF_RANGE,
-        {"int": "SIGNED", "uint": "UNSIGNED", "binary": "STRING"}.get(name, name.upper()),
-        "json_value",
-    )
+    type_name = {"int": "SIGNED", "uint": "UNSIGNED", "binary": "STRING"}.get(name, name.upper())
+    return mysql_error(ER.DATA_OUT_OF_RANGE, type_name, "json_value")
 
 
 @binds_syntax(WITH_CLAUSES)
@@ -185,11 +183,8 @@ def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) 
     except MySQLError as error:
         if error.errno in (ER.WARN_DATA_OUT_OF_RANGE, ER.DATA_TOO_LONG):
             return _make_range_error(to)
-        return MySQLError(
-            ER.INVALID_JSON_TEXT_IN_PARAM if to.target == "json" else ER.TRUNCATED_WRONG_VALUE,
-            error.sqlstate,
-            "Invalid DEFAULT value in 'json_value'",
-        )
+        errno = ER.INVALID_JSON_TEXT_IN_PARAM if to.target == "json" else ER.TRUNCATED_WRONG_VALUE
+        return MySQLError(errno, error.sqlstate, "Invalid DEFAULT value in 'json_value'")
     return None
 
 
@@ -197,28 +192,21 @@ def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) 
 def _build_json_value_with_clauses(context: RowContext, e: FunctionCall) -> Expr:
     (returning, on_empty, on_error), t, values = e.keywords, e.type, e.args
     document, path = to_document(values[0]), to_text(values[1])
-    member = _find_only_match(document, path)
+    member = _extract("my_json_only_match", document, path)
 
     def act(default: int | MySQLError | None, error: MySQLError) -> Expr:
         if not isinstance(default, int):
             error = default or error
+            fail = PythonFunction(partial(_raise, error.errno, error.sqlstate, error.message))
             # This opcode has no result without arguments, so only the rows with the error need Python.
-            return call(
-                t,
-                opcodes.Json.TEXT,
-                fallback=PythonFunction(partial(_raise, error.errno, error.sqlstate, error.message)),
-            )
+            return call(t, opcodes.Json.TEXT, fallback=fail)
         if values[default].type.kind == "null":
             return values[default]
         return to_text(values[default]) if returning is None else apply_cast(context, returning, values[default])
 
-    matches = call_udf(types.JSON, "my_json_extract", document, path)
-    if document.type.kind == "json":
-        matches = call(types.JSON, opcodes.Json.EXTRACT, document, path, fallback=conversions.udf("my_json_extract"))
-    empty, several = (
-        act(on_empty, mysql_error(ER.MISSING_JSON_VALUE, "json_value")),
-        act(on_error, mysql_error(ER.MULTIPLE_JSON_VALUES, "json_value")),
-    )
+    matches = _extract("my_json_extract", document, path)
+    empty = act(on_empty, mysql_error(ER.MISSING_JSON_VALUE, "json_value"))
+    several = act(on_error, mysql_error(ER.MULTIPLE_JSON_VALUES, "json_value"))
     converted = Coalesce(t, (_convert_member(context, returning, member), act(on_error, _make_range_error(returning))))
     is_absent = Or(types.BOOL, (is_null(document), _is_json_null(member)))
     missing = Case(t, (is_null(matches), empty, several))
@@ -249,13 +237,11 @@ def _convert_member(context: RowContext, returning: BoundCast | None, member: Ex
             return apply_cast(context, returning, text)
         length = call(types.INT, opcodes.String.LENGTH if target == "binary" else opcodes.String.CHAR_LENGTH, text)
         fits = Comparison(types.BOOL, (length, make_constant(returning.length)), operator="<=")
-        return share(
-            [text], Case(t, (fits, apply_cast(context, replace(returning, length=None), text), make_constant(None)))
-        )
+        whole = apply_cast(context, replace(returning, length=None), text)
+        return share([text], Case(t, (fits, whole, make_constant(None))))
     if target == "year":
-        return conversions.cast(
-            t, call_udf(types.STRING, "my_json_returned", member, target, digits), opcodes.Convert.INT
-        )
+        text = call_udf(types.STRING, "my_json_returned", member, target, digits)
+        return conversions.cast(t, text, opcodes.Convert.INT)
     opcode = opcodes.Json.returned(_TARGETS[target] if t.temporal or t.integral else {"number": digits + 1})
     text = call(types.STRING, opcode, member, fallback=conversions.udf("my_json_returned", target, digits))
     return cast_to_decimal(t, text, warns=False) if target == "decimal" else apply_cast(context, returning, text)

@@ -13,7 +13,7 @@ from aurora_mysql.sql.bound_tree.expressions import Expr, make_constant
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import defines
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING
-from aurora_mysql.sql.functions.registry import Volatility, builtin
+from aurora_mysql.sql.functions.registry import builtin, random_function
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 
@@ -39,7 +39,8 @@ def inet_ntoa(number: int) -> str | None:
     return str(ipaddress.IPv4Address(number)) if 0 <= number < 2**32 else None
 
 
-def _pack_address(address: str) -> bytes | None:
+@builtin("inet6_aton", args=(STRING,), returns=types.BINARY, max_length=16)
+def inet6_aton(address: str) -> bytes | None:
     prefix, colon, last = address.rpartition(":")
     if _OCTETS.fullmatch(last):  # Unlike Python, MySQL accepts leading zeros.
         address = prefix + colon + ".".join(str(int(octet)) for octet in last.split("."))
@@ -47,9 +48,6 @@ def _pack_address(address: str) -> bytes | None:
         return None if "%" in address else ipaddress.ip_address(address).packed
     except ValueError:
         return None
-
-
-builtin("inet6_aton", args=(STRING,), returns=types.BINARY, max_length=16)(_pack_address)
 
 
 @builtin("inet6_ntoa", args=(BYTES,), returns=types.STRING, max_length=39)
@@ -72,12 +70,12 @@ def _define_inet6_ntoa(_: SessionSettings, e: FunctionCall) -> Expr | None:
 
 @builtin("is_ipv4", args=(STRING,), returns=types.BOOL)
 def is_ipv4(address: str) -> bool:
-    return len(_pack_address(address) or b"") == 4
+    return len(inet6_aton(address) or b"") == 4
 
 
 @builtin("is_ipv6", args=(STRING,), returns=types.BOOL)
 def is_ipv6(address: str) -> bool:
-    return len(_pack_address(address) or b"") == 16
+    return len(inet6_aton(address) or b"") == 16
 
 
 @builtin("is_ipv4_compat", args=(BYTES,), returns=types.BOOL)
@@ -90,12 +88,10 @@ def is_ipv4_mapped(data: bytes) -> bool:
     return len(data) == 16 and data[:12] == _MAPPED_PREFIX
 
 
-@builtin(
+@random_function(
     "uuid",
     returns=types.STRING,
     max_length=36,
-    volatility=Volatility.VOLATILE,
-    is_random=True,
     sql="CAST(uuid() AS VARCHAR)",
     nullable=Nullable.IN_STRICT_MODE,
     charset=ResultCharset.SYSTEM,

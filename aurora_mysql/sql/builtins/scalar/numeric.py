@@ -23,7 +23,7 @@ from aurora_mysql.sql.bound_tree.predicates import is_null
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions.parameters import DOUBLE
-from aurora_mysql.sql.functions.registry import FIRST, FUNCTIONS, Volatility, builtin, declare
+from aurora_mysql.sql.functions.registry import FIRST, FUNCTIONS, builtin, random_function
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_integer, evaluate_once
@@ -104,7 +104,7 @@ def pi() -> float:
     return math.pi
 
 
-@_math("pow", "power", args=(DOUBLE, DOUBLE), opcode=opcodes.Math.POW)
+@_math("pow", aliases=("power",), args=(DOUBLE, DOUBLE), opcode=opcodes.Math.POW)
 def pow_(base: float, exponent: float) -> float:
     try:
         return math.pow(base, exponent)
@@ -121,22 +121,19 @@ def _lower_pow(call: SqlCall) -> str:
     return f"CASE WHEN isfinite(pow({x}, {y})) THEN pow({x}, {y}) ELSE {fallback} END"
 
 
-@_math("sign", returns=types.INT, sql="CAST(sign({0}) AS BIGINT)", nullable=Nullable.IF_ANY)
-def sign(x: float) -> int:
-    return (x > 0) - (x < 0)
+_math("sign", returns=types.INT, sql="CAST(sign({0}) AS BIGINT)", nullable=Nullable.IF_ANY)
 
 
-row_rule("sign")(
-    lambda _, e: call(
-        e.type, opcodes.Arithmetic.SIGN, (to_double if e.args[0].type.kind == "wide" else to_number)(e.args[0])
-    )
-)
+@row_rule("sign")
+def _build_sign(_: RowContext, e: FunctionCall) -> Expr:
+    (value,) = e.args
+    return call(e.type, opcodes.Arithmetic.SIGN, to_double(value) if value.type.kind == "wide" else to_number(value))
 
-_declare_math = partial(declare, args=(DOUBLE,), returns=types.DOUBLE, refuses_geometry=True)
-_declare_math("ln", opcode=opcodes.Math.LN, folds=True)
-_declare_math("log2", opcode=opcodes.Math.LOG2, folds=True)
-_declare_math("log10", opcode=opcodes.Math.LOG10, folds=True)
-_declare_math("log", arity=(1, 2), opcode=opcodes.Math.LN)
+
+_math("ln", opcode=opcodes.Math.LN)
+_math("log2", opcode=opcodes.Math.LOG2)
+_math("log10", opcode=opcodes.Math.LOG10)
+_math("log", arity=(1, 2), opcode=opcodes.Math.LN, folds=False)
 
 
 def _refuse_logarithm(run: Run, *_: float) -> None:
@@ -151,9 +148,8 @@ def _build_log(_: RowContext, e: FunctionCall) -> Expr:
     *base, result = (call(types.DOUBLE, opcode, to_double(value), fallback=refuse) for value in e.args)
     if not base:
         return result
-    return share(
-        base, Case(e.type, (is_null(*base), make_constant(None), make_quotient(e.type, (result, *base), refuse)))
-    )
+    quotient = make_quotient(e.type, (result, *base), refuse)
+    return share(base, Case(e.type, (is_null(*base), make_constant(None), quotient)))
 
 
 def _logarithm(arg: TypedSql, name: str = "ln") -> TypedSql:
@@ -181,7 +177,7 @@ def _lower_log(call: SqlCall) -> str | TypedSql:
     return evaluate_once(f"[{', '.join(values)}]", lambda pair: write(f"({pair})[1]", f"({pair})[2]"))
 
 
-_declare_math("atan", "atan2", arity=(1, 2), args=(DOUBLE, DOUBLE), opcode=opcodes.Math.ATAN, folds=("atan",))
+_math("atan", aliases=("atan2",), arity=(1, 2), args=(DOUBLE, DOUBLE), opcode=opcodes.Math.ATAN, folds=("atan",))
 
 
 @lowers_call("atan")
@@ -189,18 +185,9 @@ def _lower_atan(call: SqlCall) -> str:
     return f"{'atan' if len(call.args) == 1 else 'atan2'}({', '.join(map(as_double, call.args))})"
 
 
-declare("mod", arity=2, refuses_geometry=True, folds=True, is_keyword=True)
+builtin("mod", arity=2, refuses_geometry=True, folds=True, is_keyword=True)
 binds_call("mod")(lambda binder, e: bind_remainder(binder, *e.args))
-declare(
-    "rand",
-    arity=(0, 1),
-    returns=types.DOUBLE,
-    volatility=Volatility.VOLATILE,
-    is_random=True,
-    pins=FIRST,
-    nullable=Nullable.NEVER,
-    refuses_geometry=True,
-)
+random_function("rand", arity=(0, 1), returns=types.DOUBLE, pins=FIRST, nullable=Nullable.NEVER, refuses_geometry=True)
 
 
 @binds_call("rand")

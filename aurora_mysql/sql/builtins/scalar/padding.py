@@ -10,7 +10,7 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import Expr, make_constant
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.functions.parameters import INT, STRING, WARNINGS
-from aurora_mysql.sql.functions.registry import FIRST, SAME_STRING, Conversion, builtin, declare, same_string_or_binary
+from aurora_mysql.sql.functions.registry import FIRST, Conversion, builtin, same_string_or_binary, string_function
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_integer, as_string, text_literal
@@ -22,7 +22,7 @@ from aurora_mysql.sql.lower.rows.nodes import call
 from aurora_mysql.sql.lower.rows.operations import conversions
 from aurora_mysql.sql.lower.rows.operations.conversions import to_int
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT, is_too_long
 
@@ -45,10 +45,8 @@ def _pad(name: str, value: str, length: int, padding: str, warn: int) -> str | N
 
 def is_short_padding(length: Typed, padding: Typed) -> bool:
     """Return True if LPAD or RPAD with these arguments needs no size guard."""
-    is_short = (
-        length.type.kind == "int" and length.constant is not None and 0 <= length.constant <= MAX_UNGUARDED_PADDING
-    )
-    return is_short and padding.type.kind == "string" and bool(padding.constant)
+    is_known = length.type.kind == "int" and length.constant is not None and padding.type.kind == "string"
+    return is_known and 0 <= length.constant <= MAX_UNGUARDED_PADDING and bool(padding.constant)
 
 
 def _list_padding_pins(args: Sequence[Typed]) -> Sequence[Typed]:
@@ -59,17 +57,15 @@ def _list_padding_pins(args: Sequence[Typed]) -> Sequence[Typed]:
 
 
 for _name in ("lpad", "rpad"):
-    builtin(
+    string_function(
         _name,
-        args=(STRING, INT, STRING, WARNINGS),
-        returns=SAME_STRING,
+        args=(STRING, INT, STRING),
+        implicit=(WARNINGS,),
         joins=slice(0, None, 2),
         bytewise=FIRST,
         max_length=lambda args: args.read_count(1),
         pins=_list_padding_pins,
-        nullable=Nullable.IN_STRICT_MODE,
         length_argument=1,
-        charset=ResultCharset.FIRST,
         converts=Conversion(slice(2, 3), to=0, includes_literals=False),
         may_be_long=lambda args: not is_short_padding(*args[1:]),
         folds=True,
@@ -100,15 +96,13 @@ def _lower_pad(call: SqlCall) -> str | None:
     return guard_padding(call.name, text, size, lambda once, n: f"my_{call.name}({once}, {n}, {filler}, {WARN})")
 
 
-declare(
+string_function(
     "repeat",
     args=(STRING, INT),
     returns=same_string_or_binary,
     opcode=opcodes.String.REPEAT,
     max_length=lambda args: args.chars[0] * args.read_count(1),
-    nullable=Nullable.IN_STRICT_MODE,
     length_argument=1,
-    charset=ResultCharset.FIRST,
     keeps_binary=True,
     may_be_long=True,
     is_keyword=True,
@@ -133,7 +127,7 @@ def _lower_repeat(call: SqlCall) -> str:
     return f"repeat({as_string(value)}, {_repetitions_sql('repeat', count, f'strlen({as_string(value)})')})"
 
 
-declare(
+builtin(
     "space",
     arity=1,
     returns=types.STRING,
@@ -145,8 +139,4 @@ declare(
 
 
 row_rule("space")(lambda _, e: call(e.type, opcodes.String.REPEAT, make_constant(" "), to_int(e.args[0])))
-
-
-@lowers_call("space")
-def _lower_space(call: SqlCall) -> str:
-    return f"repeat(' ', {_repetitions_sql('space', call.args[0], '1')})"
+lowers_call("space")(lambda call: f"repeat(' ', {_repetitions_sql('space', call.args[0], '1')})")

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar, Unpack
+from typing import TypeVar
 
 import regex
 from sqlglot import exp
@@ -29,16 +29,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.functions import parameters
-from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit, Parameter
-from aurora_mysql.sql.functions.registry import (
-    FUNCTIONS,
-    SAME_STRING,
-    BuiltinProperties,
-    Function,
-    builtin,
-    first_length,
-    unbounded_length,
-)
+from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit
+from aurora_mysql.sql.functions.registry import FUNCTIONS, SAME_STRING, builtin, first_length, unbounded_length
 from aurora_mysql.sql.lower.duckdb.calls import IMPLICIT_SQL, SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import text_literal
 from aurora_mysql.sql.lower.duckdb.facts import SESSION
@@ -219,34 +211,30 @@ def _find_match(
 TIME_LIMIT, SESSION_TOKEN = Implicit("BIGINT"), Implicit("BIGINT")
 
 
-def _regexp_function(
-    name: str, *parameters: Parameter, **properties: Unpack[BuiltinProperties]
-) -> Callable[[Callable[..., Value]], Function]:
-    """Register a function of a string, a pattern, `parameters` and flags that override the collation."""
-    properties["compares"] = slice(2)
-    return builtin(name, args=(STRING, STRING, *parameters, STRING, TIME_LIMIT, SESSION_TOKEN), **properties)
-
-
-def has_match(value: str, pattern: str, flags: str = "", limit: int = 0, session: int = 0) -> bool:
-    compiled = _compile(pattern, flags)
-    return _run_with_limit(compiled, value, limit, session, partial(compiled.compiled.search, value)) is not None
+#: Registers a function of a string, a pattern, further arguments, and last the flags that override the collation.
+_regexp = partial(builtin, implicit=(TIME_LIMIT, SESSION_TOKEN), compares=slice(2))
+_regexp_string = partial(_regexp, returns=SAME_STRING, folds=True)
 
 
 def _list_pattern_pins(args: Sequence[Typed]) -> Sequence[Typed]:
     return args[1:] if len(args) == 2 and isinstance(args[1].value, str) and try_native_regex(args[1].value) else ()
 
 
-_regexp_function(
+@_regexp(
     "regexp_like",
+    args=(STRING, STRING, STRING),
     returns=types.BOOL,
     udf="my_regexp",
     pins=_list_pattern_pins,
     syntax={exp.RegexpLike: ("this", "expression")},
     nullable=Nullable.IF_ANY,
-)(has_match)
+)
+def regexp_like(value: str, pattern: str, flags: str = "", limit: int = 0, session: int = 0) -> bool:
+    compiled = _compile(pattern, flags)
+    return _run_with_limit(compiled, value, limit, session, partial(compiled.compiled.search, value)) is not None
 
 
-@_regexp_function("regexp_instr", INT, INT, INT, returns=types.INT, nullable=Nullable.IF_ANY)
+@_regexp("regexp_instr", args=(STRING, STRING, INT, INT, INT, STRING), returns=types.INT, nullable=Nullable.IF_ANY)
 def regexp_instr(
     value: str,
     pattern: str,
@@ -266,7 +254,7 @@ def regexp_instr(
     return 0 if match is None else int(match.end() if end else match.start()) + start
 
 
-@_regexp_function("regexp_substr", INT, INT, returns=SAME_STRING, max_length=first_length, folds=True)
+@_regexp_string("regexp_substr", args=(STRING, STRING, INT, INT, STRING), max_length=first_length)
 def regexp_substr(
     value: str, pattern: str, start: int = 1, occurrence: int = 1, flags: str = "", limit: int = 0, session: int = 0
 ) -> str | None:
@@ -275,7 +263,7 @@ def regexp_substr(
     return None if match is None else str(match.group(0))
 
 
-@_regexp_function("regexp_replace", STRING, INT, INT, returns=SAME_STRING, max_length=unbounded_length, folds=True)
+@_regexp_string("regexp_replace", args=(STRING, STRING, STRING, INT, INT, STRING), max_length=unbounded_length)
 def regexp_replace(
     value: str,
     pattern: str,

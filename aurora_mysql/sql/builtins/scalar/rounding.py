@@ -18,7 +18,7 @@ from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.builtins.scalar.numeric import find_integer_literal, read_constant_integer
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.functions.registry import declare
+from aurora_mysql.sql.functions.registry import builtin
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_integer, as_number
@@ -43,7 +43,7 @@ _BIGINT_DIGITS = 18
 _MAX_PLACES = 400
 
 _ROUNDINGS: dict[str, Rounding] = {"round": "nearest", "truncate": "truncate", "floor": "floor", "ceiling": "ceiling"}
-_declare_numeric = partial(declare, nullable=Nullable.IF_ANY, refuses_geometry=True, folds=True)
+_declare_numeric = partial(builtin, nullable=Nullable.IF_ANY, refuses_geometry=True, folds=True)
 
 
 def _try_forward_integer(e: FunctionCall) -> Expr | None:
@@ -85,7 +85,7 @@ def _derive_integer_type(args: Sequence[Typed]) -> SqlType:
     return t if t.integral else types.DOUBLE
 
 
-_declare_numeric("ceiling", "ceil", arity=1, returns=_derive_integer_type)
+_declare_numeric("ceiling", aliases=("ceil",), arity=1, returns=_derive_integer_type)
 _declare_numeric("floor", arity=1, returns=_derive_integer_type)
 
 
@@ -133,10 +133,8 @@ def _bind_rounding(binder: Binder, e: FunctionCall) -> Expr | None:
         places = read_constant_integer(e.args[1])
     if places is not None:
         places = max(-_MAX_PLACES, min(places, _MAX_PLACES if t.kind == "double" else t.decimals))
-    e.type, e.keywords = (
-        _derive_rounded_type(binder.context.settings, t, places, half=e.operation == "round"),
-        (places,),
-    )
+    e.type = _derive_rounded_type(binder.context.settings, t, places, half=e.operation == "round")
+    e.keywords = (places,)
     return _try_forward_integer(e) if places == 0 else None
 
 
@@ -226,8 +224,7 @@ def _round_double(value: float, places: int, half: bool) -> float:
 
 @udf("my_round_decimal", ["VARCHAR", "BIGINT", "BIGINT", "BOOLEAN"], "VARCHAR")
 def _round_decimal(numeral: str, places: int, scale: int, half: bool) -> str:
-    with localcontext() as exact:
-        exact.prec = 160
+    with localcontext(prec=160):
         unit = Decimal(1).scaleb(min(-min(places, scale), 70))
         return format(Decimal(numeral).quantize(unit, ROUND_HALF_UP if half else ROUND_DOWN), "f")
 

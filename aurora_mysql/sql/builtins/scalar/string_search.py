@@ -1,8 +1,9 @@
-"""Functions that search strings and lists of strings."""
+"""Functions that search strings, and search or choose among lists of strings."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from sqlglot import exp
 
@@ -23,16 +24,7 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import call_udf, defines, make_byte_text
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING, Parameter
-from aurora_mysql.sql.functions.registry import (
-    ALL,
-    FIRST,
-    SAME_STRING,
-    UNLIMITED,
-    Conversion,
-    builtin,
-    declare,
-    string_like,
-)
+from aurora_mysql.sql.functions.registry import ALL, FIRST, UNLIMITED, Conversion, builtin, string_function, string_like
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import COERCIONS, SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import as_double, as_integer, as_string, evaluate_once
@@ -51,7 +43,7 @@ from aurora_mysql.sql.type_rules.collations import (
     is_ci,
     is_implicit_collation,
 )
-from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
+from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.registry import udf
 
@@ -61,16 +53,17 @@ _MAX_EXPANDED_CHARS = 256
 _LOCATE_START = Parameter("BIGINT")
 COERCIONS[_LOCATE_START] = lambda e: evaluate_once(as_integer(e), "CASE WHEN {0} = 0 THEN -1 ELSE {0} END".format)
 
+#: Registers a function that compares two strings and returns an integer.
+comparing = partial(builtin, args=(STRING, STRING), returns=types.INT, nullable=Nullable.IF_ANY, display_width=11)
 
-@builtin(
+
+@comparing(
     "locate",
-    args=(STRING, STRING, _LOCATE_START, CASE_SENSITIVE),
-    returns=types.INT,
+    args=(STRING, STRING, _LOCATE_START),
+    implicit=(CASE_SENSITIVE,),
     compares=slice(1, 2),
     bytewise=slice(1, 2),
     syntax={exp.StrPosition: ("substr", "this")},
-    nullable=Nullable.IF_ANY,
-    display_width=11,
     converts=Conversion(FIRST, to=1),
 )
 def locate(needle: str, haystack: str, start: int = 0, case_sensitive: bool = True) -> int:
@@ -116,11 +109,11 @@ def _is_found(needle: str, candidate: str, collation: str) -> bool:
     return not collation.endswith("_ks") or collation_key(candidate, collation) == collation_key(needle, collation)
 
 
-def find_search_collation(settings: SessionSettings, args: Sequence[Typed]) -> str:
-    """Return the collation in which the first two arguments are compared."""
-    if any(arg.type.kind == "binary" for arg in args[:2]):
+def _find_list_collation(settings: SessionSettings, e: FunctionCall) -> str:
+    """Return the collation in which FIND_IN_SET compares."""
+    if any(arg.type.kind == "binary" for arg in e.args):
         return "binary"
-    return collation_of(args[0], args[1]) or settings.collation_connection
+    return collation_of(*map(as_searched, e.args)) or settings.collation_connection
 
 
 def find_locate_collation(settings: SessionSettings, args: Sequence[Typed]) -> str:
@@ -129,25 +122,12 @@ def find_locate_collation(settings: SessionSettings, args: Sequence[Typed]) -> s
     return "binary" if t.kind == "binary" else t.collation or settings.collation_connection
 
 
-def is_sensitive_language(collation: str) -> bool:
-    """Return True for a language's case-sensitive collation, in which other bytes may be equal, as two kana are."""
-    return is_case_sensitive(collation) and is_language_collation(collation)
-
-
-declare(
-    "instr",
-    args=(STRING, STRING),
-    returns=types.INT,
-    compares=FIRST,
-    bytewise=FIRST,
-    nullable=Nullable.IF_ANY,
-    display_width=11,
-    converts=Conversion(slice(1, 2), to=0),
-)
+comparing("instr", compares=FIRST, bytewise=FIRST, converts=Conversion(slice(1, 2), to=0))
 
 
 def _has_plain_search(collation: str) -> bool:
-    return has_plain_ascii(collation) and not is_sensitive_language(collation)
+    """In a language's case-sensitive collation, other bytes may be equal, as two kana are."""
+    return has_plain_ascii(collation) and not (is_case_sensitive(collation) and is_language_collation(collation))
 
 
 @row_rule("locate", "instr")
@@ -183,15 +163,7 @@ def _lower_locate(call: SqlCall) -> str:
     return write_locate(as_string(args[0]), as_string(args[1]), exact=exact, slow=fallback)
 
 
-@builtin(
-    "find_in_set",
-    args=(STRING, STRING, CASE_SENSITIVE),
-    returns=types.INT,
-    compares=ALL,
-    bytewise=ALL,
-    nullable=Nullable.IF_ANY,
-    display_width=3,
-)
+@comparing("find_in_set", implicit=(CASE_SENSITIVE,), compares=ALL, bytewise=ALL, display_width=3)
 def find_in_set(needle: str, members: str, case_sensitive: bool) -> int:
     return _find_in_set_in(needle, members, "binary" if case_sensitive else CONNECTION_COLLATION)
 
@@ -200,13 +172,12 @@ def find_in_set(needle: str, members: str, case_sensitive: bool) -> int:
 def _define_find_in_set(settings: SessionSettings, e: FunctionCall) -> Expr:
     if (members := find_set_definition(e.args[1])) is not None:
         return call_udf(e.type, "my_find_set_member", *map(make_text, e.args), members)
-    collation = find_search_collation(settings, list(map(as_searched, e.args)))
-    return call_udf(e.type, "my_find_in_set_in", *map(make_text, e.args), collation)
+    return call_udf(e.type, "my_find_in_set_in", *map(make_text, e.args), _find_list_collation(settings, e))
 
 
 @row_rule("find_in_set")
 def _build_find_in_set(context: RowContext, e: FunctionCall) -> Expr | None:
-    collation = find_search_collation(context.settings, list(map(as_searched, e.args)))
+    collation = _find_list_collation(context.settings, e)
     if not _has_plain_search(collation) or find_set_definition(e.args[1]) is not None:
         return None
     fallback = conversions.udf("my_find_in_set_in", collation)
@@ -242,7 +213,7 @@ def _find_set_member(needle: str, value: str, definition: str) -> int:
     return members.index(needle) + 1 if needle and needle in value.split(",") else 0
 
 
-declare(
+builtin(
     "field",
     arity=(2, UNLIMITED),
     returns=types.INT,
@@ -310,19 +281,27 @@ def _field(*values: str | float | None) -> int:
     return candidates.index(needle) + 1 if needle is not None and needle in candidates else 0
 
 
-@builtin(
-    "elt",
+#: Registers a function whose first argument chooses among the following strings.
+_picking = partial(
+    builtin,
     args=(INT,),
     rest=(STRING,),
-    min_args=2,
     returns=string_like(slice(1, None)),
     joins=slice(1, None),
     bytewise=slice(1, None),
-    handles_null=True,
-    max_length=lambda args: max(args.chars[1:]),
     combines=slice(1, None),
-    is_lazy=True,
+    handles_null=True,
 )
+
+
+@_picking("make_set", nullable=Nullable.IF_ANY_PART, max_length=lambda args: sum(args.chars[1:]) + len(args.chars) - 2)
+def make_set(bits: int | None, *members: str | None) -> str | None:
+    if bits is None:
+        return None
+    return ",".join(member for bit, member in enumerate(members) if member is not None and bits >> bit & 1)
+
+
+@_picking("elt", max_length=lambda args: max(args.chars[1:]), is_lazy=True)
 def elt(position: int | None, *values: str | None) -> str | None:
     return values[position - 1] if position is not None and 1 <= position <= len(values) else None
 
@@ -342,15 +321,7 @@ lowers_call("elt")(lambda call: None if duckdb_forms.may_repeat(as_integer(call.
 _SOUNDEX_CODES = dict(zip("ABCDEFGHIJKLMNOPQRSTUVWXYZ", "01230120022455012623010202", strict=True))
 
 
-@builtin(
-    "soundex",
-    args=(STRING,),
-    returns=SAME_STRING,
-    syntax={exp.Soundex: ("this",)},
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
-    max_length=lambda args: max(args.chars[0], 4),
-)
+@string_function("soundex", syntax={exp.Soundex: ("this",)}, max_length=lambda args: max(args.chars[0], 4))
 def soundex(value: str) -> str:
     letters = [character for character in value.upper() if character.isalpha()]
     if not letters:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from sqlglot import exp
 
@@ -17,16 +18,7 @@ from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING
-from aurora_mysql.sql.functions.registry import (
-    ALL,
-    FIRST,
-    FUNCTIONS,
-    SAME_STRING,
-    Conversion,
-    builtin,
-    declare,
-    string_like,
-)
+from aurora_mysql.sql.functions.registry import ALL, FIRST, FUNCTIONS, Conversion, builtin, string_function, string_like
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.common_subexpressions import needs_placeholder
 from aurora_mysql.sql.lower.duckdb.expression import as_blob, as_string, bit_bytes, evaluate_each_once, evaluate_once
@@ -42,16 +34,15 @@ from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT, is_too_long
 
+_measure = partial(builtin, args=(BYTES,), returns=types.INT, nullable=Nullable.IF_ANY, display_width=10)
+_joining = partial(builtin, rest=(STRING,), joins=ALL, combines=ALL, nullable=Nullable.IN_STRICT_MODE, has_udf=False)
 
-@builtin(
+
+@_measure(
     "length",
-    "octet_length",
-    args=(BYTES,),
-    returns=types.INT,
+    aliases=("octet_length",),
     sql="octet_length({0})",
     opcode=opcodes.String.LENGTH,
-    nullable=Nullable.IF_ANY,
-    display_width=10,
     folds=("length",),
     inspects_string=True,
     warns_as_check=("length",),
@@ -60,28 +51,17 @@ def length(data: bytes) -> int:
     return len(data)
 
 
-@builtin(
-    "bit_length",
-    args=(BYTES,),
-    returns=types.INT,
-    sql="(octet_length({0}) * 8)",
-    nullable=Nullable.IF_ANY,
-    display_width=10,
-    inspects_string=True,
-)
+@_measure("bit_length", sql="(octet_length({0}) * 8)", inspects_string=True)
 def bit_length(data: bytes) -> int:
     return len(data) * 8
 
 
-@builtin(
+@_measure(
     "char_length",
-    "character_length",
+    aliases=("character_length",),
     args=(STRING,),
-    returns=types.INT,
     sql="length({0})",
     opcode=opcodes.String.CHAR_LENGTH,
-    nullable=Nullable.IF_ANY,
-    display_width=10,
     keeps_binary=True,
     folds=("char_length",),
     warns_as_check=("char_length",),
@@ -96,17 +76,11 @@ def _lower_char_length(call: SqlCall) -> str | None:
     return f"octet_length({value.sql})" if value.type.kind == "binary" else None
 
 
-@builtin(
+@_joining(
     "concat",
-    rest=(STRING,),
-    min_args=1,
     returns=lambda args: types.BINARY if any(arg.type.has_bytes for arg in args) else string_like(ALL)(args),
-    joins=ALL,
-    has_udf=False,
     max_length=lambda args: sum(args.chars),
     syntax={exp.Concat: ("expressions",), exp.DPipe: ("this", "expression")},
-    nullable=Nullable.IN_STRICT_MODE,
-    combines=ALL,
     keeps_binary=True,
     folds=True,
 )
@@ -159,18 +133,13 @@ def _chain(operator: str, operands: list[str]) -> str:
     return f"({operator.join(operands)})"
 
 
-@builtin(
+@_joining(
     "concat_ws",
-    rest=(STRING,),
-    min_args=2,
+    args=(STRING,),
     returns=string_like(ALL),
-    joins=ALL,
     bytewise=ALL,
     handles_null=True,
-    has_udf=False,
     max_length=lambda args: sum(args.chars[1:]) + args.chars[0] * (len(args.chars) - 2),
-    nullable=Nullable.IN_STRICT_MODE,
-    combines=ALL,
 )
 def concat_ws(separator: str | None, *values: str | None) -> str | None:
     return None if separator is None else separator.join([value for value in values if value is not None])
@@ -209,15 +178,12 @@ def _lower_concat_ws(call: SqlCall) -> str:
     return join(operands)
 
 
-@builtin(
+@string_function(
     "insert",
     args=(STRING, INT, INT, STRING),
-    returns=SAME_STRING,
     joins=slice(0, None, 3),
     bytewise=FIRST,
     max_length=lambda args: args.chars[0] + args.chars[3],
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
     converts=Conversion(slice(3, 4), to=0, includes_literals=False),
     folds=True,
     is_keyword=True,
@@ -235,19 +201,15 @@ def _list_replace_pins(args: Sequence[Expr]) -> Sequence[Typed]:
     return args[1:] if inner[-1].args and any(e.operation == "replace" for e in inner) else ()
 
 
-declare(
+string_function(
     "replace",
-    arity=3,
-    rest=(STRING,),
+    args=(STRING, STRING, STRING),
     bytewise=FIRST,
-    returns=SAME_STRING,
     opcode=opcodes.String.REPLACE,
     compares=ALL,
     pins=_list_replace_pins,
     joins=ALL,
     max_length=lambda args: args.chars[0] * (max(args.chars[2], 1) if args.chars[1] else 1),
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
     converts=Conversion(slice(1, None), to=0),
     may_be_long=True,
     folds=True,
@@ -284,14 +246,11 @@ def _never_grows(old: object, new: object) -> bool:
     return isinstance(old, str) and isinstance(new, str) and 0 < len(old.encode()) >= len(new.encode())
 
 
-declare(
+string_function(
     "quote",
-    arity=1,
-    rest=(STRING,),
     bytewise=FIRST,
-    returns=SAME_STRING,
     max_length=lambda args: max(2 * args.chars[0] + 2, 4),
-    nullable=Nullable.IN_STRICT_MODE,
+    charset=ResultCharset.COMBINED,
     may_be_long=True,
 )
 
@@ -315,9 +274,8 @@ def _lower_quote(call: SqlCall) -> str:
         escaped = value
         for character, sequence in _ESCAPES:
             escaped = f"replace({escaped}, {character}, {sequence})"
-        sql = guard_packet_size(
-            "quote", f"strlen({value}) * 2", f"strlen({escaped}) + 2", f"('''' || {escaped} || '''')"
-        )
+        result = f"('''' || {escaped} || '''')"
+        sql = guard_packet_size("quote", f"strlen({value}) * 2", f"strlen({escaped}) + 2", result)
         return f"CASE WHEN {value} IS NULL THEN 'NULL' ELSE {sql} END"
 
     return evaluate_once(as_string(call.args[0]), quoted)

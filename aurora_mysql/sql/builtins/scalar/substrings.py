@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import AnyStr
 
@@ -25,10 +25,10 @@ from aurora_mysql.sql.functions.registry import (
     FUNCTIONS,
     SAME_STRING,
     Conversion,
-    builtin,
     first_length,
     same_string_or_binary,
     special,
+    string_function,
 )
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
@@ -56,11 +56,6 @@ from aurora_mysql.sql.udf.registry import udf
 MAX_POSITION = 2**31 - 1
 
 
-def _substring(value: AnyStr, start: int, length: int = MAX_POSITION) -> AnyStr:
-    first = start - 1 if start > 0 else len(value) + start
-    return value[first : first + length] if first >= 0 and length > 0 else value[:0]
-
-
 def _substring_length(args: Arguments) -> int:
     start = args.read_integer(1) or 1
     rest = min(args.chars[0], -start) if start < 0 else args.chars[0] - start + 1
@@ -68,11 +63,13 @@ def _substring_length(args: Arguments) -> int:
     return rest if count is None else min(rest, count)
 
 
-udf("my_bsubstring", ["BLOB", "BIGINT", "BIGINT"], "BLOB")(_substring)
-builtin(
+_part_of_string = partial(string_function, keeps_characters=True, bytewise=FIRST, folds=True)
+
+
+@udf("my_bsubstring", ["BLOB", "BIGINT", "BIGINT"], "BLOB")
+@string_function(
     "substr",
-    "substring",
-    "mid",
+    aliases=("substring", "mid"),
     args=(STRING, INT, INT),
     returns=same_string_or_binary,
     opcode=opcodes.String.SUBSTRING,
@@ -80,26 +77,26 @@ builtin(
     keeps_characters=True,
     syntax={exp.Substring: ("this", "start", "length")},
     max_length=_substring_length,
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
     keeps_binary=True,
     folds=("mid",),
     is_keyword=True,
-)(_substring)
+)
+def _substring(value: AnyStr, start: int, length: int = MAX_POSITION) -> AnyStr:
+    first = start - 1 if start > 0 else len(value) + start
+    return value[first : first + length] if first >= 0 and length > 0 else value[:0]
+
+
+def _clamp_start(start: int) -> int:
+    """Literals are never negative. Position 0 gives an empty string, as does a position beyond the end."""
+    return start if 0 < start < MAX_POSITION else MAX_POSITION
 
 
 @lowers_call("substr")
 def _lower_substring(call: SqlCall) -> str:
     args = call.args
     if args[0].type.kind != "binary" and all(arg.is_literal and arg.type.kind == "int" for arg in args[1:]):
-        # Literals are never negative. Position 0 gives an empty string, as does a position beyond the end.
-        clamps: tuple[Callable[[int], int], ...] = (
-            lambda start: start if 0 < start < MAX_POSITION else MAX_POSITION,
-            partial(min, MAX_POSITION),
-        )
-        bounds = [
-            convert_literal(call.builder, arg, clamp, "BIGINT") for arg, clamp in zip(args[1:], clamps, strict=False)
-        ]
+        bounds = [convert_literal(call.builder, args[1], _clamp_start, "BIGINT")]
+        bounds += [convert_literal(call.builder, arg, partial(min, MAX_POSITION), "BIGINT") for arg in args[2:]]
         return f"substr({', '.join([as_string(args[0]), *bounds])})"
     start, length = as_integer(args[1]), as_integer(args[2]) if len(args) > 2 else f"CAST({MAX_POSITION} AS BIGINT)"
     if args[0].type.kind == "binary":
@@ -118,29 +115,24 @@ def _lower_substring(call: SqlCall) -> str:
 
 
 _string_end = partial(
-    builtin,
+    _part_of_string,
     args=(STRING, INT),
     returns=lambda args: types.BINARY if args[0].type.has_bytes else SAME_STRING(args),
-    keeps_characters=True,
     has_udf=False,
     max_length=lambda args: min(args.chars[0], args.read_count(1)),
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
-    folds=True,
+    is_keyword=True,
 )
 
 
-@_string_end("left", opcode=opcodes.String.LEFT, keeps_binary=True, is_keyword=True)
+@_string_end("left", opcode=opcodes.String.LEFT, bytewise=None, keeps_binary=True)
 def left(value: str, count: int) -> str:
     return value[: max(count, 0)]
 
 
 def _count_sql(count: TypedSql) -> str:
     """Clamp a character count to what DuckDB accepts. DuckDB's greatest() would turn NULL into 0."""
-    return evaluate_once(
-        as_integer(count),
-        lambda n: f"CASE WHEN {n} < 0 THEN 0 WHEN {n} > {MAX_POSITION} THEN {MAX_POSITION} ELSE {n} END",
-    )
+    clamped = f"CASE WHEN {{0}} < 0 THEN 0 WHEN {{0}} > {MAX_POSITION} THEN {MAX_POSITION} ELSE {{0}} END"
+    return evaluate_once(as_integer(count), clamped.format)
 
 
 @lowers_call("left")
@@ -151,7 +143,7 @@ def _lower_left(call: SqlCall) -> str:
     return f"left({as_string(value)}, {_count_sql(call.args[1])})"
 
 
-@_string_end("right", bytewise=FIRST, opcode=opcodes.String.RIGHT, is_keyword=True)
+@_string_end("right", opcode=opcodes.String.RIGHT)
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 
@@ -159,18 +151,6 @@ def right(value: str, count: int) -> str:
 @lowers_call("right")
 def _lower_right(call: SqlCall) -> str:
     return f"right({as_string(call.args[0])}, {_count_sql(call.args[1])})"
-
-
-_part_of_string = partial(
-    builtin,
-    returns=SAME_STRING,
-    keeps_characters=True,
-    max_length=first_length,
-    bytewise=FIRST,
-    nullable=Nullable.IN_STRICT_MODE,
-    charset=ResultCharset.FIRST,
-    folds=True,
-)
 
 
 def _list_delimiter_pins(args: Sequence[Expr]) -> Sequence[Typed]:
@@ -245,7 +225,7 @@ def _substring_index_backward(value: str, delimiter: str, count: int) -> str:
     return delimiter.join(value.rsplit(delimiter)[count:] if count < 0 else value.split(delimiter)[:count])
 
 
-@_part_of_string("reverse", args=(STRING,), has_udf=False, opcode=opcodes.String.REVERSE, is_keyword=True)
+@_part_of_string("reverse", has_udf=False, opcode=opcodes.String.REVERSE, is_keyword=True)
 def reverse(value: str) -> str:
     return value[::-1]
 
@@ -261,16 +241,6 @@ def _lower_reverse(call: SqlCall) -> str:
     return evaluate_once(as_string(call.args[0]), form)
 
 
-@_part_of_string("ltrim", args=(STRING,), sql="ltrim({0}, ' ')")
-def ltrim(value: str) -> str:
-    return value.lstrip(" ")
-
-
-@_part_of_string("rtrim", args=(STRING,), sql="rtrim({0}, ' ')")
-def rtrim(value: str) -> str:
-    return value.rstrip(" ")
-
-
 @udf("my_trim", ["VARCHAR", "VARCHAR", "VARCHAR"], "VARCHAR")
 def _trim(value: str, removed: str, side: str) -> str:
     start, end = 0, len(value)
@@ -281,6 +251,8 @@ def _trim(value: str, removed: str, side: str) -> str:
     return value[start:end]
 
 
+_part_of_string("ltrim", sql="ltrim({0}, ' ')")
+_part_of_string("rtrim", sql="rtrim({0}, ' ')")
 special(
     "trim",
     syntax={exp.Trim: ("this", "expression")},

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable
-from operator import attrgetter
-from typing import Unpack
+from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.values.temporal_parser import expand_two_digit_year
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZeroDate
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import ER, mysql_error
@@ -22,7 +21,7 @@ from aurora_mysql.sql.bound_tree.operators import Coalesce
 from aurora_mysql.sql.builtins.scalar.temporal_conversion import temporal_string_sql, to_temporal_text
 from aurora_mysql.sql.functions.definitions import call_udf
 from aurora_mysql.sql.functions.parameters import DATE, DATETIME, INT
-from aurora_mysql.sql.functions.registry import CommonProperties, builtin, declare, special
+from aurora_mysql.sql.functions.registry import FUNCTIONS, builtin, special
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import (
@@ -42,7 +41,6 @@ from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.nodes import call, require
 from aurora_mysql.sql.lower.rows.operations import zero_fallbacks
 from aurora_mysql.sql.lower.rows.operations.conversions import (
-    compute,
     to_calendar_datetime,
     to_datetime,
     to_digits,
@@ -50,34 +48,13 @@ from aurora_mysql.sql.lower.rows.operations.conversions import (
     to_time,
     udf,
 )
-from aurora_mysql.sql.lower.rows.operations.dates import (
-    check_calendar_date,
-    check_date,
-)
+from aurora_mysql.sql.lower.rows.operations.dates import check_calendar_date, check_date
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import get_field_rules
 from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.types import SqlType
-from aurora_mysql.sql.udf.temporal import year_and_week
+from aurora_mysql.sql.udf.temporal import list_fields, year_and_week
 
-_DATE_FIELDS = {
-    "year": opcodes.Date.YEAR,
-    "quarter": opcodes.Date.QUARTER,
-    "month": opcodes.Date.MONTH,
-    "dayofmonth": opcodes.Date.DAY,
-    "day": opcodes.Date.DAY,
-    "to_days": opcodes.Date.TO_DAYS,
-    "dayofyear": opcodes.Date.DAY_OF_YEAR,
-    "dayofweek": opcodes.Date.DAY_OF_WEEK,
-    "weekday": opcodes.Date.WEEKDAY,
-    "last_day": opcodes.Date.LAST_DAY,
-}
-_TIME_FIELDS = {
-    "hour": opcodes.Date.HOUR,
-    "minute": opcodes.Date.MINUTE,
-    "second": opcodes.Date.SECOND,
-    "microsecond": opcodes.Date.MICROSECOND,
-}
 #: TO_DAYS('0001-01-01')
 _FIRST_DAY = 366
 #: TO_DAYS() of 1970-01-01 and of 9999-12-31.
@@ -99,42 +76,37 @@ _DAY_NUMBERS = {
     "weekday": "(isodow({}) - 1)",
     "to_days": f"(date_diff('day', DATE '1970-01-01', CAST({{}} AS DATE)) + {_EPOCH_DAYS})",
 }
+_DATE_FIELDS = ("year", "quarter", "month", "dayofmonth", "day", "last_day", *_DAY_NUMBERS)
+_TIME_FIELDS = ("hour", "minute", "second", "microsecond")
 
-
-def _datetime_part(*names: str, read: Callable[[dt.datetime], int], **properties: Unpack[CommonProperties]) -> None:
-    """Register a function that returns an integer for a date or datetime."""
-    builtin(*names, args=(DATETIME,), returns=types.INT, has_udf=False, **properties)(lambda value: read(value))
-
-
-_datetime_part("year", read=attrgetter("year"), display_width=5, is_keyword=True)
-_datetime_part("month", read=attrgetter("month"), display_width=3, is_keyword=True)
-_datetime_part("hour", read=attrgetter("hour"), display_width=4, is_keyword=True)
-_datetime_part("minute", read=attrgetter("minute"), display_width=3, is_keyword=True)
-_datetime_part("second", read=attrgetter("second"), display_width=3, is_keyword=True)
-_datetime_part("microsecond", read=attrgetter("microsecond"), is_keyword=True)
-_datetime_part("dayofmonth", "day", read=attrgetter("day"), display_width=3, is_keyword=("day",))
-_datetime_part("quarter", read=lambda d: (d.month + 2) // 3, display_width=2, is_keyword=True)
-_datetime_part("dayofyear", read=lambda d: d.timetuple().tm_yday, display_width=4)
-_datetime_part("dayofweek", read=lambda d: d.isoweekday() % 7 + 1, display_width=2)
-_datetime_part("weekday", read=dt.datetime.weekday, display_width=2)
-_datetime_part("to_days", read=lambda d: d.toordinal() + 365, display_width=8)
-declare("last_day", arity=1, returns=types.DATE, folds=True)
+_part = partial(builtin, args=(DATETIME,), returns=types.INT)
+_part("year", opcode=opcodes.Date.YEAR, display_width=5, is_keyword=True)
+_part("month", opcode=opcodes.Date.MONTH, display_width=3, is_keyword=True)
+_part("hour", opcode=opcodes.Date.HOUR, display_width=4, is_keyword=True)
+_part("minute", opcode=opcodes.Date.MINUTE, display_width=3, is_keyword=True)
+_part("second", opcode=opcodes.Date.SECOND, display_width=3, is_keyword=True)
+_part("microsecond", opcode=opcodes.Date.MICROSECOND, is_keyword=True)
+_part("dayofmonth", aliases=("day",), opcode=opcodes.Date.DAY, display_width=3, is_keyword=("day",))
+_part("quarter", opcode=opcodes.Date.QUARTER, display_width=2, is_keyword=True)
+_part("dayofyear", opcode=opcodes.Date.DAY_OF_YEAR, display_width=4)
+_part("dayofweek", opcode=opcodes.Date.DAY_OF_WEEK, display_width=2)
+_part("weekday", opcode=opcodes.Date.WEEKDAY, display_width=2)
+_part("to_days", opcode=opcodes.Date.TO_DAYS, display_width=8)
+_part("last_day", opcode=opcodes.Date.LAST_DAY, returns=types.DATE, folds=True)
 
 
 def _extract(context: RowContext, e: FunctionCall, field: str) -> Expr:
+    require(field in _DATE_FIELDS or field in _TIME_FIELDS)
     (value,) = e.args
-    if field in _TIME_FIELDS:
-        return call(
-            e.type,
-            _TIME_FIELDS[field],
-            value if value.type.temporal else to_time(value),
-            fallback=zero_fallbacks.FIELDS[field],
-        )
-    require(field in _DATE_FIELDS)
-    if (opcode := _DATE_FIELDS[field]).name in zero_fallbacks.FIELDS:
-        date = check_date(value, get_field_rules(context.settings, value.type))
-        return call(e.type, opcode, date, fallback=zero_fallbacks.FIELDS[opcode.name])
-    return call(e.type, opcode, check_calendar_date(value), fallback=zero_fallbacks.TO_NULL)
+    opcode = FUNCTIONS[field].opcode
+    assert opcode is not None
+    if opcode.name not in zero_fallbacks.FIELDS:
+        return call(e.type, opcode, check_calendar_date(value), fallback=zero_fallbacks.TO_NULL)
+    if field in _DATE_FIELDS:
+        value = check_date(value, get_field_rules(context.settings, value.type))
+    elif not value.type.temporal:
+        value = to_time(value)
+    return call(e.type, opcode, value, fallback=zero_fallbacks.FIELDS[opcode.name])
 
 
 row_rule(*_DATE_FIELDS, *_TIME_FIELDS)(lambda context, e: _extract(context, e, e.operation))
@@ -159,7 +131,7 @@ lowers_call("dayofmonth")(lambda call: f"CAST({_date_field_sql(call, 'day')} AS 
 lowers_call("quarter")(lambda call: f"CAST(({_date_field_sql(call, 'month')} + 2) // 3 AS BIGINT)")
 
 
-@lowers_call("hour", "minute", "second", "microsecond")
+@lowers_call(*_TIME_FIELDS)
 def _lower_time_field(call: SqlCall) -> str:
     (value,), unit = call.args, call.name.upper()
     if value.type.kind in ("date", "datetime"):
@@ -217,15 +189,13 @@ def _build_extract(context: RowContext, e: FunctionCall) -> Expr | None:
             return call_udf(e.type, "my_extract_number", to_digits(value), unit, warns=True)
         return call_udf(e.type, "my_extract_text", to_temporal_text(e.args[0], has_date=False), unit, warns=True)
     if field == "week" or (has_time and "_" in field):
-        return PythonCall(
-            e.type, (to_datetime(value),), function=zero_fallbacks.encode_argument(udf("my_extract", unit))
-        )
+        extract = zero_fallbacks.encode_argument(udf("my_extract", unit))
+        return PythonCall(e.type, (to_datetime(value),), function=extract)
     if field != "year_month":
         return _extract(context, e, field)
     date = check_date(value, get_field_rules(context.settings, value.type))
-    year, month = (
-        call(e.type, _DATE_FIELDS[name], date, fallback=zero_fallbacks.FIELDS[name]) for name in ("year", "month")
-    )
+    year = call(e.type, opcodes.Date.YEAR, date, fallback=zero_fallbacks.FIELDS["year"])
+    month = call(e.type, opcodes.Date.MONTH, date, fallback=zero_fallbacks.FIELDS["month"])
     hundreds = call(e.type, opcodes.Arithmetic.multiply("signed"), year, make_constant(100))
     return share([date], call(e.type, opcodes.Arithmetic.add("signed"), hundreds, month))
 
@@ -259,20 +229,16 @@ def _fields_sql(value: str, unit: str) -> str:
     """Return the fields of a unit as one number: YEAR_MONTH is YYYYMM."""
     if unit == "QUARTER":
         return f"quarter({value})"
-    names = list(_FIELDS)
-    first, _, last = unit.partition("_")
+    first, *others = list_fields(unit)
     sql = _FIELDS[first].format(value)
-    for name in names[names.index(first) + 1 : names.index(last or first) + 1]:
+    for name in others:
         sql = f"({sql}) * {1_000_000 if name == 'MICROSECOND' else 100} + {_FIELDS[name].format(value)}"
     return f"({sql})"
 
 
-def _count_seconds(time: dt.datetime) -> int:
+@_part("to_seconds", has_udf=False)
+def to_seconds(time: dt.datetime) -> int:
     return (time - dt.datetime.min + dt.timedelta(_FIRST_DAY)) // dt.timedelta(seconds=1)
-
-
-declare("to_seconds", arity=1, returns=types.INT)
-row_rule("to_seconds")(lambda _, e: compute(e.type, _count_seconds, to_calendar_datetime(e.args[0])))
 
 
 @lowers_call("to_seconds")
@@ -281,13 +247,10 @@ def _lower_to_seconds(call: SqlCall) -> str:
     return f"CAST({seconds} + {_EPOCH_DAYS * 86400} AS BIGINT)"
 
 
-def _find_day(number: int) -> dt.date | ZeroDate:
+@builtin("from_days", args=(INT,), returns=SqlType("date", zero=1), has_udf=False)
+def from_days(number: int) -> dt.date | ZeroDate:
     ordinal = number - _FIRST_DAY + 1
     return dt.date.fromordinal(ordinal) if 1 <= ordinal <= dt.date.max.toordinal() else ZERO_DATE
-
-
-declare("from_days", arity=1, returns=SqlType("date", zero=1))
-row_rule("from_days")(lambda _, e: compute(e.type, _find_day, to_int(e.args[0])))
 
 
 @lowers_call("from_days")
@@ -300,9 +263,7 @@ def _lower_from_days(call: SqlCall) -> str:
     return evaluate_once(as_integer(call.args[0]), to_date)
 
 
-@builtin("datediff", args=(DATE, DATE), returns=types.INT, sql="date_diff('day', {1}, {0})", display_width=9)
-def datediff(end: dt.datetime, start: dt.datetime) -> int:
-    return end.toordinal() - start.toordinal()
+builtin("datediff", args=(DATE, DATE), returns=types.INT, sql="date_diff('day', {1}, {0})", display_width=9)
 
 
 @row_rule("datediff")
@@ -314,19 +275,17 @@ def _build_datediff(_: RowContext, e: FunctionCall) -> Expr:
     return call(e.type, opcodes.Arithmetic.subtract("signed"), *days)
 
 
-@builtin("weekofyear", args=(DATETIME,), returns=types.INT, sql="weekofyear({0})", display_width=3)
+@_part("weekofyear", sql="weekofyear({0})", display_width=3)
 def weekofyear(value: dt.datetime) -> int:
     return value.isocalendar().week
 
 
-@builtin(
-    "week", args=(DATETIME, INT), pins=slice(1, 2), min_args=1, returns=types.INT, display_width=3, is_keyword=True
-)
+@_part("week", args=(DATETIME, INT), arity=(1, 2), pins=slice(1, 2), display_width=3, is_keyword=True)
 def week(value: dt.datetime, mode: int) -> int:
     return year_and_week(value.date(), mode & 7)[1]
 
 
-@builtin("yearweek", args=(DATETIME, INT), pins=slice(1, 2), returns=types.INT, display_width=7)
+@_part("yearweek", args=(DATETIME, INT), pins=slice(1, 2), display_width=7)
 def yearweek(value: dt.datetime, mode: int = 0) -> int:
     year, week_number = year_and_week(value.date(), (mode & 7) | 2)
     return year * 100 + week_number
@@ -383,8 +342,7 @@ def _period_months(period: int, function: str) -> int:
     year, month = divmod(period, 100)
     if year < 0 or not 1 <= month <= 12:
         raise mysql_error(ER.WRONG_ARGUMENTS, function)
-    year += 2000 if year < 70 else 1900 if year < 100 else 0
-    return year * 12 + month - 1
+    return (expand_two_digit_year(year) if year < 100 else year) * 12 + month - 1
 
 
 @builtin("period_add", args=(INT, INT), returns=types.INT, nullable=Nullable.IF_ANY)

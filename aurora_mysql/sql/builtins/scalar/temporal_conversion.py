@@ -7,9 +7,8 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
+from aurora_mysql.catalog.values.temporal_parser import MAX_TIME, expand_two_digit_year
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate, encode_zero_date
-from aurora_mysql.errors import ER
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
@@ -19,7 +18,7 @@ from aurora_mysql.sql.bound_tree.expressions import Expr, make_constant, share
 from aurora_mysql.sql.builtins.scalar.intervals import null_on_overflow
 from aurora_mysql.sql.functions.definitions import call_udf
 from aurora_mysql.sql.functions.parameters import DATETIME, DOUBLE, INT, STRING, TIME, WARNINGS
-from aurora_mysql.sql.functions.registry import builtin, declare, special
+from aurora_mysql.sql.functions.registry import builtin, special
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import (
@@ -50,15 +49,12 @@ from aurora_mysql.sql.lower.rows.operations.conversions import (
     udf,
     unwrap_json,
 )
-from aurora_mysql.sql.lower.rows.operations.dates import (
-    convert_temporal,
-    make_shift_opcode,
-)
+from aurora_mysql.sql.lower.rows.operations.dates import convert_temporal, make_shift_opcode
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION, derive_precision, list_strings
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
-from aurora_mysql.sql.udf.diagnostics import conversion_warning
+from aurora_mysql.sql.udf.diagnostics import warn_truncated
 from aurora_mysql.sql.udf.temporal import convert_zone
 from aurora_mysql.sql.udf.temporal_text import is_moment, read_moment
 
@@ -78,9 +74,8 @@ def _is_datetime_literal(arg: Typed) -> bool:
 def to_temporal_text(value: Expr, *, has_date: bool) -> Expr:
     """Return a value that may be a time or a datetime as a string. With `has_date`, a number is read as a date."""
     if value.type.numeric:
-        return call_udf(
-            types.STRING, "my_number_digits" if has_date else "my_number_made", to_digits(value), warns=True
-        )
+        name = "my_number_digits" if has_date else "my_number_made"
+        return call_udf(types.STRING, name, to_digits(value), warns=True)
     return to_text(to_calendar_datetime(value) if value.is_date_string and not value.may_be_time else value)
 
 
@@ -88,11 +83,9 @@ def temporal_string_sql(value: TypedSql, *, has_date: bool) -> str:
     """Return a value that may be a time or a datetime as a string. With `has_date`, a number is read as a date."""
     if value.type.numeric:
         return f"my_number_{'digits' if has_date else 'made'}({as_digits(value)}, {WARN})"
-    return as_string(
-        TypedSql(as_calendar_datetime(value), types.datetime(6))
-        if value.is_date_string and not value.may_be_time
-        else value
-    )
+    if value.is_date_string and not value.may_be_time:
+        value = TypedSql(as_calendar_datetime(value), types.datetime(6))
+    return as_string(value)
 
 
 def _to_clamped_time(e: FunctionCall, seconds: Expr) -> Expr:
@@ -111,9 +104,9 @@ def truncate_arguments(binder: Binder, e: FunctionCall) -> None:
         ]
 
 
-declare("date", arity=1, is_keyword=True)
-declare("time", arity=1, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings, is_keyword=True)
-declare("timestamp", arity=(1, 2), pins=list_strings, is_keyword=True)
+builtin("date", arity=1, is_keyword=True)
+builtin("time", arity=1, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings, is_keyword=True)
+builtin("timestamp", arity=(1, 2), pins=list_strings, is_keyword=True)
 
 
 @binds_call("date", "timestamp")
@@ -146,7 +139,7 @@ def _lower_timestamp(call: SqlCall) -> str:
     return as_datetime(call.args[0], call.builder.settings.date_rules)
 
 
-declare("timediff", arity=2, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings)
+builtin("timediff", arity=2, returns=lambda args: types.time(derive_precision(*args)), pins=list_strings)
 
 
 @row_rule("timediff")
@@ -176,8 +169,8 @@ def _lower_timediff(call: SqlCall) -> str:
     return f"my_timediff({strings}, {str(has_date).upper()}, {WARN})"
 
 
-declare("addtime", arity=2, pins=list_strings, shifts_date=True)
-declare("subtime", arity=2, pins=list_strings, shifts_date=True)
+builtin("addtime", arity=2, pins=list_strings, shifts_date=True)
+builtin("subtime", arity=2, pins=list_strings, shifts_date=True)
 
 
 @binds_call("addtime", "subtime")
@@ -249,12 +242,8 @@ def _shift_datetime_sql(value: TypedSql, operator: str, addend: str) -> str:
     return evaluate_once(f"({as_calendar_datetime(value)} {operator} {addend})", null_on_overflow)
 
 
-declare("sec_to_time", arity=1, returns=_derive_time_from_seconds)
-
-
-@row_rule("sec_to_time")
-def _build_sec_to_time(_: RowContext, e: FunctionCall) -> Expr:
-    return _to_clamped_time(e, to_double(e.args[0]))
+builtin("sec_to_time", arity=1, returns=_derive_time_from_seconds)
+row_rule("sec_to_time")(lambda _, e: _to_clamped_time(e, to_double(e.args[0])))
 
 
 @lowers_call("sec_to_time")
@@ -289,24 +278,20 @@ def _lower_zero_date(call: SqlCall) -> str:
 def makedate(year: int, day_of_year: int) -> dt.date | None:
     if day_of_year <= 0 or year < 0:
         return None
-    year += 2000 if year < 70 else 1900 if year < 100 else 0
+    year = expand_two_digit_year(year) if year < 100 else year
     try:
         return dt.date(year, 1, 1) + dt.timedelta(days=day_of_year - 1)
     except (OverflowError, ValueError):
         return None
 
 
-@builtin("maketime", args=(INT, INT, DOUBLE, WARNINGS), returns=_derive_time_from_seconds)
+@builtin("maketime", args=(INT, INT, DOUBLE), implicit=(WARNINGS,), returns=_derive_time_from_seconds)
 def maketime(hours: int, minutes: int, seconds: float, warn: int) -> dt.timedelta | None:
     if not 0 <= minutes <= 59 or not 0 <= seconds < 60:
         return None
     value = dt.timedelta(hours=min(abs(hours), 839), minutes=minutes, seconds=seconds)
     if value > MAX_TIME:
-        conversion_warning(
-            warn,
-            ER.TRUNCATED_WRONG_VALUE,
-            f"Truncated incorrect time value: '{hours}:{minutes:02d}:{int(seconds):02d}'",
-        )
+        warn_truncated(warn, "time", f"{hours}:{minutes:02d}:{int(seconds):02d}")
     return min(value, MAX_TIME) * (-1 if hours < 0 else 1)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 import re
-from collections.abc import Sequence
 from functools import partial
 
 from sqlglot import exp
@@ -21,7 +20,7 @@ from aurora_mysql.sql.builtins.scalar.temporal_conversion import truncate_argume
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import defines
 from aurora_mysql.sql.functions.parameters import DATETIME_OR_ZERO, STRING, TIME
-from aurora_mysql.sql.functions.registry import builtin, declare, special, unbounded_length
+from aurora_mysql.sql.functions.registry import builtin, special, unbounded_length
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import (
@@ -127,31 +126,25 @@ def lower_date_format(settings: SessionSettings, value: TypedSql, pattern: Typed
 row_rule("date_format")(lambda context, e: build_date_format(context, e.type, *e.args))
 lowers_call("date_format")(lambda call: lower_date_format(call.builder.settings, *call.args))
 
-declare("dayname", arity=1, returns=types.STRING, max_length=9)
-declare("monthname", arity=1, returns=types.STRING, max_length=9)
-row_rule("dayname")(
-    lambda context, e: build_date_format(context, e.type, to_calendar_datetime(e.args[0]), make_constant("%W"))
-)
-row_rule("monthname")(lambda context, e: build_date_format(context, e.type, e.args[0], make_constant("%M")))
+builtin("dayname", arity=1, returns=types.STRING, max_length=9)
+builtin("monthname", arity=1, returns=types.STRING, max_length=9)
 
 
-def _name_sql(names: Sequence[str], number: str) -> str:
-    return f"list_extract([{', '.join(map(text_literal, names))}], {number})"
+@row_rule("dayname", "monthname")
+def _build_name(context: RowContext, e: FunctionCall) -> Expr:
+    if e.operation == "dayname":
+        return build_date_format(context, e.type, to_calendar_datetime(e.args[0]), make_constant("%W"))
+    return build_date_format(context, e.type, e.args[0], make_constant("%M"))
 
 
-@lowers_call("dayname")
-def _lower_dayname(call: SqlCall) -> str:
-    if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
-        return _name_sql(get_locale(locale).days, f"isodow({as_calendar_datetime(call.args[0])})")
-    return f"dayname({as_calendar_datetime(call.args[0])})"
-
-
-@lowers_call("monthname")
-def _lower_monthname(call: SqlCall) -> str:
-    date = day_in_month_sql(call)
-    if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
-        return _name_sql(get_locale(locale).months, f"month({date})")
-    return f"monthname({date})"
+@lowers_call("dayname", "monthname")
+def _lower_name(call: SqlCall) -> str:
+    is_day = call.name == "dayname"
+    date = as_calendar_datetime(call.args[0]) if is_day else day_in_month_sql(call)
+    if (locale := call.builder.settings.lc_time_names) == DEFAULT_LOCALE:
+        return f"{call.name}({date})"
+    names = get_locale(locale).days if is_day else get_locale(locale).months
+    return f"list_extract([{', '.join(map(text_literal, names))}], {'isodow' if is_day else 'month'}({date}))"
 
 
 special("get_format", arity=2, max_length=unbounded_length, is_keyword=True)
@@ -174,7 +167,7 @@ def _bind_get_format(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
 
 defines("get_format")(lambda _, e: make_constant(e.keywords[0] if e.keywords else None))
 
-declare("str_to_date", args=(STRING, STRING), pins=slice(1, 2))
+builtin("str_to_date", args=(STRING, STRING), pins=slice(1, 2))
 
 
 def _derive_parsed_type(pattern: object) -> SqlType:
@@ -203,25 +196,20 @@ def _build_str_to_date(_: RowContext, e: FunctionCall) -> Expr:
     parsed = PythonCall(types.datetime(6), tuple(map(to_text, e.args)), function=zero_fallbacks.decode_result(parse))
     if e.type.kind == "time":
         return compute(e.type, lambda time: time - dt.datetime.min, cast(parsed.type, parsed, opcodes.Convert.DATETIME))
-    return (
-        cast(e.type, parsed, opcodes.Convert.DATE, fallback=zero_fallbacks.TO_DATE) if e.type.kind == "date" else parsed
-    )
-
-
-#: Numeric STR_TO_DATE specifiers, with DuckDB's strptime specifier and the number of digits.
-_DIGITS = {"Y": ("%Y", 4), "m": ("%m", 2), "d": ("%d", 2), "H": ("%H", 2), "i": ("%M", 2), "s": ("%S", 2)}
+    if e.type.kind == "date":
+        return cast(e.type, parsed, opcodes.Convert.DATE, fallback=zero_fallbacks.TO_DATE)
+    return parsed
 
 
 def write_str_to_date(value: str, pattern: str, slow: str) -> str:
     """Lower STR_TO_DATE() with a literal, all-numeric format that includes year, month and day."""
     codes = re.findall(r"%(.)", pattern)
     separators = re.sub(r"%.", "", pattern)
-    is_numeric = set(codes) <= _DIGITS.keys() and len(set(codes)) == len(codes) and {"Y", "m", "d"} <= set(codes)
+    is_numeric = set(codes) <= set("YmdHis") and len(set(codes)) == len(codes) and {"Y", "m", "d"} <= set(codes)
     if not is_numeric or not re.fullmatch(r"[-/:. T]*", separators) or not duckdb_forms.may_repeat(value):
         return slow
-    syntax = re.sub(r"%(.)", lambda code: f"[0-9]{{{_DIGITS[code[1]][1]}}}", pattern.replace(".", "[.]"))
-    duckdb_format = re.sub(r"%(.)", lambda code: _DIGITS[code[1]][0], pattern)
-    parsed = f"try_strptime({value}, '{duckdb_format}')"
+    syntax = re.sub(r"%(.)", lambda code: "[0-9]{4}" if code[1] == "Y" else "[0-9]{2}", pattern.replace(".", "[.]"))
+    parsed = f"try_strptime({value}, '{_find_strftime_pattern(pattern)}')"
     is_valid = f"regexp_full_match({value}, '{syntax}') AND year({parsed}) > 0"
     return f"COALESCE(CASE WHEN {is_valid} THEN {parsed} END, {slow})"
 

@@ -9,13 +9,7 @@ from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import EMPTY, FUNCTION_NAME, Geometry, Kind, SpatialError, make_envelope, make_point
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored
-from aurora_mysql.sql.builtins.spatial.definition import (
-    POINT_RESULT,
-    find_system,
-    require_kind,
-    require_plane,
-    spatial,
-)
+from aurora_mysql.sql.builtins.spatial.definition import POINT_RESULT, find_system, require_kind, require_plane, spatial
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Typed
@@ -107,9 +101,9 @@ def _get_part(kind: Kind, skipped: int, shape: Shape, number: int = 1) -> Geomet
 spatial("st_numpoints", returns=types.INT)(partial(_count_parts, Kind.LINESTRING, 0))
 spatial("st_numinteriorring", "st_numinteriorrings", returns=types.INT)(partial(_count_parts, Kind.POLYGON, 1))
 spatial("st_numgeometries", returns=types.INT)(partial(_count_parts, Kind.GEOMCOLLECTION, 0))
-spatial("st_pointn", args=(SHAPE, INT), min_args=2)(partial(_get_part, Kind.LINESTRING, 0))
-spatial("st_interiorringn", args=(SHAPE, INT), min_args=2)(partial(_get_part, Kind.POLYGON, 1))
-spatial("st_geometryn", args=(SHAPE, INT), min_args=2)(partial(_get_part, Kind.GEOMCOLLECTION, 0))
+spatial("st_pointn", args=(SHAPE, INT), arity=2)(partial(_get_part, Kind.LINESTRING, 0))
+spatial("st_interiorringn", args=(SHAPE, INT), arity=2)(partial(_get_part, Kind.POLYGON, 1))
+spatial("st_geometryn", args=(SHAPE, INT), arity=2)(partial(_get_part, Kind.GEOMCOLLECTION, 0))
 spatial("st_startpoint")(partial(_get_part, Kind.LINESTRING, 0))
 spatial("st_exteriorring")(partial(_get_part, Kind.POLYGON, 0))
 

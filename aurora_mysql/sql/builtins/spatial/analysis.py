@@ -31,7 +31,7 @@ from aurora_mysql.sql.builtins.spatial.definition import (
 )
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.registry import FUNCTIONS
-from aurora_mysql.sql.lower.rows.calls import build_declared, call_opcode, row_rule
+from aurora_mysql.sql.lower.rows.calls import call_opcode, row_rule
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.type_rules import types
 
@@ -50,13 +50,13 @@ for _name in relations.BOX_RELATIONS:
 _NATIVE_RELATIONS: dict[str, Relation] = {name: name for name in get_args(Relation)}
 
 
-@row_rule(*filter(BOX_RELATIONS.fullmatch, {function.names[0] for function in FUNCTIONS.values()}))
-def _build_relation(_: RowContext, e: FunctionCall) -> Expr:
+@row_rule(*filter(BOX_RELATIONS.fullmatch, {function.name for function in FUNCTIONS.values()}))
+def _build_relation(_: RowContext, e: FunctionCall) -> Expr | None:
     relation = _NATIVE_RELATIONS.get(e.operation.removeprefix("st_").removeprefix("mbr"))
     declared = (arg.type.declared for arg in e.args if arg.origin is not None)
     srid = next((one.srid for one in declared if one is not None and one.srid is not None), 0)
     if relation is None or not (surface := find_surface(srid)):
-        return build_declared(e)
+        return None
     relate = opcodes.Spatial.relate if e.operation.startswith("st_") else opcodes.Spatial.relate_boxes
     return call_opcode(e, relate(relation, srid, surface == "globe"))
 
@@ -89,11 +89,8 @@ def sphere_distance(first: Shape, second: Shape, radius: float | None = None) ->
     if radius is not None and radius <= 0:
         raise SpatialError(ER.NONPOSITIVE_RADIUS, FUNCTION_NAME)
     if not {first.geometry.kind, second.geometry.kind} <= {Kind.POINT, Kind.MULTIPOINT}:
-        raise SpatialError(
-            ER.NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS if system.srid else ER.NOT_IMPLEMENTED_FOR_CARTESIAN_SRS,
-            FUNCTION_NAME,
-            format_kinds(first, second),
-        )
+        errno = ER.NOT_IMPLEMENTED_FOR_GEOGRAPHIC_SRS if system.srid else ER.NOT_IMPLEMENTED_FOR_CARTESIAN_SRS
+        raise SpatialError(errno, FUNCTION_NAME, format_kinds(first, second))
     if system.srid:
         geodesy.require_degrees(system)
         radius = radius or (2 * system.semi_major_m + system.semi_major_m * (1 - system.flattening)) / 3
@@ -173,7 +170,7 @@ def _apply_strategy(style: BufferStyle, strategy: bytes) -> BufferStyle:
     return replace(style, circle_points=int(number))
 
 
-@_calculation("st_buffer", args=(SHAPE, DOUBLE), rest=(BYTES,), max_args=5)
+@_calculation("st_buffer", args=(SHAPE, DOUBLE), rest=(BYTES,), arity=(2, 5))
 def buffer(shape: Shape, distance: float, *strategies: bytes) -> Geometry:
     style = BufferStyle()
     for strategy in strategies:

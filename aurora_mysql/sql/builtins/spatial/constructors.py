@@ -22,13 +22,9 @@ from aurora_mysql.spatial.geometry import (
 )
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored, write_stored
-from aurora_mysql.sql.builtins.spatial.definition import (
-    POINT_RESULT,
-    require_plane,
-    spatial,
-    wrong_arguments,
-)
+from aurora_mysql.sql.builtins.spatial.definition import POINT_RESULT, require_plane, spatial, wrong_arguments
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, SHAPE
+from aurora_mysql.sql.functions.registry import UNLIMITED
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
 
@@ -56,7 +52,7 @@ for _kind in (*_PART_KINDS, Kind.GEOMCOLLECTION):
         *["geometrycollection"] * _is_general,
         args=(),
         rest=(BYTES,),
-        min_args=0 if _is_general else 1,
+        arity=(0 if _is_general else 1, UNLIMITED),
         returns=types.from_column_type(ColumnType(_kind.name.lower())),
     )(partial(_assemble, _kind))
 

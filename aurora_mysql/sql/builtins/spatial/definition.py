@@ -9,9 +9,10 @@ import inspect
 import math
 from collections.abc import Callable
 from itertools import chain, cycle
-from typing import TypeVar, Unpack
+from typing import TypedDict, TypeVar, Unpack
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.errors import ER
 from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, Kind, SpatialError, make_line
 from aurora_mysql.spatial.reference_systems import MAX_SRID, PLANE, ReferenceSystem, get_system
@@ -19,10 +20,11 @@ from aurora_mysql.spatial.shape import Shape, decode_shape
 from aurora_mysql.spatial.wkb import check_stored, write_stored
 from aurora_mysql.sql.functions.definitions import defines
 from aurora_mysql.sql.functions.parameters import SHAPE, Parameter
-from aurora_mysql.sql.functions.registry import UNLIMITED, CommonProperties, Function, ReturnRule, register
+from aurora_mysql.sql.functions.registry import Function, ReturnRule, builtin
 from aurora_mysql.sql.lower.duckdb.calls import SqlCall, lowers_call
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.column_rules import LengthRule
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
@@ -36,9 +38,15 @@ for _duckdb_type in ("BLOB", "VARCHAR", "BIGINT", "DOUBLE", "BOOLEAN"):
     udf(f"my_spatial_{_duckdb_type.lower()}", None, _duckdb_type)(lambda name, *values: _EVALUATORS[name](*values))
 
 
-class _SpatialProperties(CommonProperties, total=False):
-    min_args: int
-    max_args: int
+class _Properties(TypedDict, total=False):
+    """The further fields of `Function` that spatial functions have."""
+
+    arity: int | tuple[int, int]
+    rest: tuple[Parameter, ...]
+    max_length: int | LengthRule
+    refuses_geometry: bool
+    slow: bool
+    opcode: Opcode | None
 
 
 def spatial(
@@ -46,7 +54,7 @@ def spatial(
     args: tuple[Parameter, ...] = (SHAPE,),
     returns: SqlType | ReturnRule = types.GEOMETRY,
     checks_range: bool = False,
-    **properties: Unpack[_SpatialProperties],
+    **properties: Unpack[_Properties],
 ) -> Callable[[_F], _F]:
     """Register the decorated function under each of `names`. `properties` are fields of `Function`.
 
@@ -56,12 +64,10 @@ def spatial(
 
     def decorate(compute: _F) -> _F:
         declared = list(inspect.signature(compute).parameters.values())[: len(args)]
-        properties.setdefault("min_args", sum(parameter.default is parameter.empty for parameter in declared))
-        properties.setdefault("max_args", UNLIMITED if "rest" in properties else len(args))
+        properties.setdefault("arity", (sum(one.default is one.empty for one in declared), len(args)))
         for name in names:
-            function = Function(names=(name,), args=args, returns=returns, **properties)
+            function = builtin(name, args=args, returns=returns, **properties)
             function.evaluate = _EVALUATORS[name] = _make_evaluator(function, compute, checks_range)
-            register(function)
         lowers_call(*names)(_lower_spatial)
         return compute
 
@@ -77,7 +83,7 @@ def _lower_spatial(call: SqlCall) -> str | None:
 
 
 def _make_evaluator(function: Function, compute: Callable[..., object], checks_range: bool) -> Callable[..., Value]:
-    name = function.names[0]
+    name = function.name
 
     def evaluate(*values: Value) -> Value:
         try:

@@ -21,11 +21,7 @@ from aurora_mysql.spatial.wkt import read_wkt, write_wkt
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.conversions import make_bytes, make_double, make_integer
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.builtins.spatial.definition import (
-    POINT_RESULT,
-    find_system,
-    spatial,
-)
+from aurora_mysql.sql.builtins.spatial.definition import POINT_RESULT, find_system, spatial
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.definitions import call_udf, defines
 from aurora_mysql.sql.functions.parameters import ANY, BYTES, INT, SHAPE, STRING
@@ -131,12 +127,7 @@ def from_geojson(text: str, option: int = _REJECT_DIMENSIONS, srid: int | None =
 
 
 @spatial(
-    "st_geohash",
-    args=(ANY, ANY, ANY),
-    min_args=2,
-    returns=types.STRING,
-    max_length=_MAX_GEOHASH_CHARS,
-    slow=True,
+    "st_geohash", args=(ANY, ANY, ANY), arity=(2, 3), returns=types.STRING, max_length=_MAX_GEOHASH_CHARS, slow=True
 )
 def geohash(*values: Value) -> str:
     """Return the geohash for (point, length) or for (longitude, latitude, length)."""

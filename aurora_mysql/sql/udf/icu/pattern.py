@@ -222,14 +222,10 @@ class _Translator:
             text = f"(?{case}:"
         elif (kind := self._next()) in (":", ">"):
             text = f"(?{kind}"
+        elif kind in ("(", "{"):
+            raise mysql_error(ER.REGEXP_UNIMPLEMENTED)
         else:
-            raise (
-                mysql_error(ER.REGEXP_UNIMPLEMENTED)
-                if kind in ("(", "{")
-                else mysql_error(ER.REGEXP_MISMATCHED_PAREN)
-                if kind == "#"
-                else self._syntax_error()
-            )
+            raise mysql_error(ER.REGEXP_MISMATCHED_PAREN) if kind == "#" else self._syntax_error()
         self._open.append((outside, is_repeatable))
         return text
 

@@ -37,17 +37,17 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalServer]:
 )
 def test_a_schema_cannot_reach_outside_or_run_without_end(schema: dict[str, object], errno: int) -> None:
     with pytest.raises(MySQLError) as caught:
-        json_schema_valid.evaluate(json.dumps(schema), json.dumps("a" * 60 + "b"), 0)
+        json_schema_valid(json.dumps(schema), json.dumps("a" * 60 + "b"), 0)
     assert caught.value.errno == errno
 
 
 def test_entities_are_not_expanded() -> None:
-    assert extractvalue.evaluate("<a>&e;&amp;</a>", "/a", True, 0) == "&e;&amp;"
-    assert extractvalue.evaluate('<!DOCTYPE a [<!ENTITY e "v">]><a>&e;</a>', "/a", True, 0) is None
+    assert extractvalue("<a>&e;&amp;</a>", "/a", True, 0) == "&e;&amp;"
+    assert extractvalue('<!DOCTYPE a [<!ENTITY e "v">]><a>&e;</a>', "/a", True, 0) is None
 
 
 def test_untagged_values_keep_their_types_and_misplaced_tags_are_white_space() -> None:
-    assert [json_type.evaluate(text) for text in ("10.5", '"2020-01-02"')] == ["DOUBLE", "STRING"]
+    assert [json_type(text) for text in ("10.5", '"2020-01-02"')] == ["DOUBLE", "STRING"]
     tag = JsonTag.DATE.text
     assert normalise_json(f'{{{tag}"2020-01-02": {tag}"x", "b": {tag * 9}1}}') == '{"b": 1, "2020-01-02": "x"}'
 

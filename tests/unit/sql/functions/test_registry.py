@@ -82,6 +82,11 @@ def argument_counts(function: Function) -> list[int]:
     return [count for count in range(max(function.min_args, 1), last + 1) if function.accepts(count)]
 
 
+def has_parameters(function: Function) -> bool:
+    """Return True if the function declares the types of all its arguments."""
+    return bool(function.evaluate) or len(function.args) >= function.max_args
+
+
 def well_typed_calls(function: Function) -> Iterator[str]:
     """Yield calls whose arguments have the types of the parameters."""
     name = function.names[0]
@@ -186,7 +191,7 @@ def test_all_forms_agree(tmp_path: Path, step: int) -> None:
         await schema.rows("t", ROWS)
         session, problems, never_compared = QuerySession(schema), [], []
         for number, function in enumerate(functions()):
-            well_typed = list(dict.fromkeys(well_typed_calls(function))) if function.evaluate else []
+            well_typed = list(dict.fromkeys(well_typed_calls(function))) if has_parameters(function) else []
             mixed = list(mixed_calls(function))
             if function.names[0] not in _SPECIAL_CALLS:
                 mixed = mixed[number % step :: step]
