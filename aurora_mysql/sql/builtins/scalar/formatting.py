@@ -26,7 +26,7 @@ from aurora_mysql.sql.lower.duckdb.calls import lowers_call
 from aurora_mysql.sql.lower.duckdb.expression import as_unsigned
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import Nullable
-from aurora_mysql.sql.udf.diagnostics import conversion_warning
+from aurora_mysql.sql.udf.diagnostics import conversion_warning, warn_truncated
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, find_locale, get_locale
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
@@ -64,10 +64,21 @@ def _is_bits(e: Expr) -> bool:
     return e.type.kind == "bit" or (e.type.kind == "binary" and not e.is_binary_string)
 
 
+@udf("my_literal_digits", ["BLOB", "BIGINT"], "VARCHAR")
+def _read_literal(data: bytes, warn: int) -> str:
+    """Return the decimal digits of a hexadecimal literal. One that exceeds 64 bits gives 0 and a warning."""
+    if (number := int.from_bytes(data)) < 2**64:
+        return str(number)
+    warn_truncated(warn, "BINARY", f"x'{data[:64].hex()}'"[:128])
+    return "0"
+
+
 def _make_numeral(e: Expr) -> Expr:
     """Return the text of a value. A BIT value or a hexadecimal literal gives its decimal digits."""
     if (literal := find_passed_value(e)).is_hex_number:
         e = literal
+    elif literal.type.kind == "binary" and not literal.is_binary_string:
+        return call_udf(types.STRING, "my_literal_digits", literal, warns=True)
     return make_text(make_plain_number(e) if _is_bits(e) else e)
 
 

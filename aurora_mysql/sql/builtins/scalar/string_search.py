@@ -32,7 +32,7 @@ from aurora_mysql.sql.lower.rows.calls import row_rule
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.nodes import call, python
 from aurora_mysql.sql.lower.rows.operations import conversions
-from aurora_mysql.sql.lower.rows.operations.conversions import drop_branch_text, to_double, to_int, to_text
+from aurora_mysql.sql.lower.rows.operations.conversions import to_double, to_int, to_text
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     CONNECTION_COLLATION,
@@ -242,7 +242,7 @@ def _build_field(context: RowContext, e: FunctionCall) -> Expr:
 
 def to_compared_text(e: Expr) -> Expr:
     """Replace any value with its text, for an operation that compares only strings."""
-    return e if e.type.kind == "binary" else make_text(drop_branch_text(e))
+    return e if e.type.kind == "binary" else make_text(e)
 
 
 @lowers_call("field")
