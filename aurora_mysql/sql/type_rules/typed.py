@@ -3,14 +3,30 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Protocol
 
+from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: The `value` of an expression that is not a literal.
 MISSING = object()
+
+
+class _Relation(Protocol):
+    table: Table | None
+    materialized: bool
+
+
+class Origin(Protocol):
+    """This is what the type rules need of a `RelationColumn`, whose package is above this one."""
+
+    name: str
+    column: Column | None
+
+    @property
+    def relation(self) -> _Relation | None: ...
 
 
 class _HasType:
@@ -35,7 +51,7 @@ class Typed(_HasType):
     is_placeholder: bool = False
     #: For a bare column, its display name and its `RelationColumn`.
     name: str = ""
-    origin: Any = None
+    origin: Origin | None = None
     #: The collation comes from a COLLATE clause.
     explicit: bool = False
     #: The value is a computed binary string with the coercibility of a column, such as the result of a CAST.
@@ -56,7 +72,7 @@ class Typed(_HasType):
     @property
     def constant(self) -> Value:
         """The value of a literal that is the same in every execution of the plan, or else None."""
-        return self.value if self.is_literal and (self.is_pinned or self.param_index is None) else None
+        return self.value if self.value is not MISSING and (self.is_pinned or self.param_index is None) else None
 
     @property
     def has_unknown_characters(self) -> bool:
