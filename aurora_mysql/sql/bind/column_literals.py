@@ -41,8 +41,7 @@ def to_column_literal(column: Column, value: Value, ctx: SessionContext) -> exp.
         value = round_to_scale(value, column.type.scale or 0)
     text = to_literal(value.copy_abs() if isinstance(value, Decimal) else abs(value))[2]
     number = exp.Literal.number(text)
-    negative = value < 0 if isinstance(value, int | float | Decimal) else False
-    return exp.Neg(this=number) if negative else number
+    return exp.Neg(this=number) if value < 0 else number
 
 
 def _cast(text: str, to: str) -> exp.Expression:

@@ -6,9 +6,8 @@ import re
 
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bound_tree.expressions import BranchScale, ColumnRef, Expr, LocalTime
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, LocalTime
 from aurora_mysql.sql.bound_tree.relations import RelationColumn, Source
-from aurora_mysql.sql.type_rules import types
 
 #: Placeholders in DuckDB text are replaced without regard to quotes, so a column's name must not contain one.
 _PLACEHOLDER = re.compile("\x01(\\d+|[WDS])\x01|\x02\\d+\x02")
@@ -18,7 +17,8 @@ def bind_column(context: BindContext, column: RelationColumn, new_row: Source | 
     """Return the value of a column as the session sees it, or its value in the `new_row` of an UPDATE."""
     if column.column is not None and _PLACEHOLDER.search(column.name):
         raise mysql_error(ER.WRONG_COLUMN_NAME, column.name)
-    e: Expr = _make_reference(column, new_row)
+    assert column.relation is not None
+    e: Expr = ColumnRef(column.type, source=new_row or column.relation.source, position=column.position, origin=column)
     declared = "" if column.type.declared is None else column.type.declared.name
     if declared == "char" and column.is_padded(context.settings) and new_row is None:
         e = Expr(column.type, (e,), origin=column)
@@ -32,19 +32,6 @@ def bind_column(context: BindContext, column: RelationColumn, new_row: Source | 
 
 def bind_stored_column(column: RelationColumn) -> Expr:
     """Return the value of a column as it is stored, so a TIMESTAMP is in UTC."""
-    e = _make_reference(column)
-    e.operation = "stored_column"
-    return e
-
-
-def _make_reference(column: RelationColumn, source: Source | None = None) -> ColumnRef:
     assert column.relation is not None
-    return ColumnRef(column.type, source=source or column.relation.source, position=column.position, origin=column)
-
-
-def read_branch_text(e: Expr, column: RelationColumn) -> Expr:
-    """Give `e`, the value of `column`, the text that its merged view or derived table selects in a hidden column."""
-    if column.text_position is not None and column.relation is not None:
-        text = ColumnRef(types.STRING, source=column.relation.source, position=column.text_position)
-        e.branch_scale = BranchScale(True, text)
-    return e
+    source = column.relation.source
+    return ColumnRef(column.type, operation="stored_column", source=source, position=column.position, origin=column)

@@ -73,10 +73,6 @@ class BindContext:
         self.settings = self.plan_ctx.settings
         self._repetitions = 0
 
-    def use(self, table: Table) -> None:
-        if all(t.id != table.id for t in self.tables):
-            self.tables.append(table)
-
     def warn_extension(self, error: MySQLError) -> None:
         """Make each execution warn with the `error` that MySQL raises for a form that runs here."""
         self.plan_ctx.warn_extension(error)

@@ -1,4 +1,4 @@
-"""Binds the columns and the GROUP BY expressions that a grouped query reads outside of aggregates."""
+"""Binds the columns and the GROUP BY expressions that a query reads for each of its rows or groups."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from sqlglot import exp
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name, split_name
-from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
+from aurora_mysql.sql.bound_tree.expressions import BranchScale, ColumnRef, Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.type_rules import types
 
 
 def normalize_names(node: exp.Expression, scope: Scope) -> exp.Expression | RelationColumn:
@@ -40,8 +41,7 @@ def _find_own_column(node: exp.Column, scope: Scope) -> RelationColumn | None:
 
 def find_named_column(node: exp.Expression, scope: Scope) -> RelationColumn | None:
     """Return the column of `scope` that `node` names, or None for any other expression and for an outer reference."""
-    while isinstance(node, exp.Paren):
-        node = node.this
+    node = unwrap_scalar(node)
     if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star) or is_bare_call(node):
         return None
     try:
@@ -77,13 +77,17 @@ def _list_params(node: exp.Expression) -> set[int | None]:
     return {PARAM.get(part) for part in list_nodes(node)}
 
 
-def check_grouping(e: Expr, owner: Scope, node: exp.Column | None = None) -> Expr:
-    """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return its value in a group. Raises 1054, 1055, 1140."""
+def read_in_scope(e: Expr, owner: Scope, node: exp.Column | None = None) -> Expr:
+    """Return the column `e` of `owner` for a row or a group. Raises 1054, 1055 or 1140 under ONLY_FULL_GROUP_BY."""
     group, column = owner.group, e.origin
+    assert column is not None and column.relation is not None
+    if group is None and column.text_position is not None:
+        # A merged view or derived table selects the text of the column's branch in a hidden column.
+        text = ColumnRef(types.STRING, source=column.relation.source, position=column.text_position)
+        e.branch_scale = BranchScale(True, text)
     if group is None or owner.aggregate_depth:
-        owner.has_ungrouped_reads |= owner.accepts_aggregate
+        owner.has_ungrouped_reads |= owner.aggregates_allowed and not owner.aggregate_depth
         return e
-    assert column is not None
     value = GroupedColumn(e.type, (e,), operation="grouped_column", block=owner.block, name=e.name)
     if column in group.redundant:
         value.origin = column
@@ -107,15 +111,11 @@ def _make_ungrouped_error(column: RelationColumn, owner: Scope, group: Grouping,
         return mysql_error(ER.MIX_OF_GROUP_FUNC_AND_FIELDS, number, full_name)
     if owner.clause == "having clause":
         return mysql_error(ER.BAD_FIELD_ERROR, column.name if node is None else display_name(node), owner.clause)
-    return mysql_error(
-        ER.WRONG_FIELD_WITH_GROUP,
-        number,
-        "ORDER BY clause" if owner.clause == "order clause" else "SELECT list",
-        full_name,
-    )
+    clause = "ORDER BY clause" if owner.clause == "order clause" else "SELECT list"
+    return mysql_error(ER.WRONG_FIELD_WITH_GROUP, number, clause, full_name)
 
 
 def list_key_values(scope: Scope) -> list[Expr]:
     """Return the value that a group has for each item of GROUP BY."""
     keys = () if scope.group is None else scope.group.keys
-    return [key if key.origin is None else check_grouping(key.operands[0], scope) for key in keys]
+    return [key if key.origin is None else read_in_scope(key.operands[0], scope) for key in keys]

@@ -7,11 +7,10 @@ from collections.abc import Mapping
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.type_names import BINARY_TYPES
 from aurora_mysql.sql.bind.functions.lifted_bytes import LIFTED_BYTES, LiftedBytes, find_counterpart, restore_literal
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.meta_keys import PARAM
-
-_BINARY_TYPES = frozenset(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"))
 
 
 def restore_hex_literals(tree: exp.Expression, indexes: Mapping[int, str], plan_ctx: PlanContext) -> None:
@@ -41,7 +40,7 @@ def _list_binary_names(tree: exp.Expression, plan_ctx: PlanContext) -> set[str]:
         tables.append(table)
     if any(alias.columns for alias in tree.find_all(exp.TableAlias)):
         return set()
-    columns = [(column.name.lower(), column.type.name in _BINARY_TYPES) for table in tables for column in table.columns]
+    columns = [(column.name.lower(), column.type.name in BINARY_TYPES) for table in tables for column in table.columns]
     renamed = (node for node in tree.find_all(exp.Alias) if not _repeats_column_name(node))
     others = {name for name, is_binary in columns if not is_binary} | {node.alias.lower() for node in renamed}
     return {name for name, _ in columns} - others

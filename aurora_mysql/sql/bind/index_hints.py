@@ -9,6 +9,7 @@ from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.sources import NO_HINTS, IndexHints
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.meta_keys import MetaKey
+from aurora_mysql.sql.parse.trees import list_nodes
 
 #: A key in a table node's meta. It has the verb, the purpose and the lower-case index names of each optimizer hint.
 INDEX_RULES = MetaKey[list[tuple[str, str, set[str]]]]("index_rules")
@@ -20,17 +21,16 @@ def find_table(node: object, plan_ctx: PlanContext) -> Table | None:
 
 def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | None:
     """Return error 1176 for the first name that is not an index of its table or a prefix of one. A view only warns."""
-    for hint in tree.find_all(exp.IndexTableHint):
-        if (table := find_table(hint.parent, plan_ctx)) is None:
-            if (
-                hint.parent
-                and (hint.parent.text("db") or plan_ctx.database, hint.parent.name) in plan_ctx.catalog.views
-            ):
-                errors = (mysql_error(ER.KEY_DOES_NOT_EXITS, name.name, hint.parent.name) for name in hint.expressions)
-                plan_ctx.hint_warnings += tuple((error.errno, error.message) for error in errors)
+    for hint in list_nodes(tree):
+        if not isinstance(hint, exp.IndexTableHint) or not isinstance(node := hint.parent, exp.Table):
             continue
+        table = find_table(node, plan_ctx)
+        is_view = table is None and (node.db or plan_ctx.database, node.name) in plan_ctx.catalog.views
         for name in hint.expressions:
-            if not any(index.name.lower().startswith(name.name.lower()) for index in table.indexes):
+            if is_view:
+                error = mysql_error(ER.KEY_DOES_NOT_EXITS, name.name, node.name)
+                plan_ctx.hint_warnings += ((error.errno, error.message),)
+            elif table and not any(index.name.lower().startswith(name.name.lower()) for index in table.indexes):
                 return mysql_error(ER.KEY_DOES_NOT_EXITS, name.name, table.name)
     return None
 

@@ -79,7 +79,19 @@ def derive_stored_type(out: OutputColumn, connection: str, *, is_view: bool = Fa
 
 def define_result_column(out: OutputColumn) -> ResultColumn:
     """Return the column definition for the wire protocol."""
-    result = _define(out)
+    source = None if out.origin is None else out.origin.source
+    if out.column is not None and out.table is not None:
+        source = out.column, out.table
+    if out.view_column is not None:
+        result = replace(out.view_column, name=out.name)
+        if out.type.textual and out.type.declared is None:
+            result.org_table = ""  # the row encoder relies on the length of a table's column
+    elif out.type.kind == "null":
+        result = ResultColumn(out.name, _TYPE_NULL, 63, 0, BINARY)
+    else:
+        result = _define_computed(out) if source is None else table_column(*source, alias=out.alias, name=out.name)
+    if out.nullable:
+        result.flags &= ~NOT_NULL
     if out.origin is not None and out.origin.is_materialized:
         result.flags &= ~(_KEY_FLAGS | (BINARY if out.type.numeric else 0))
         result.decimals = 0 if out.type.kind in ("string", "binary") else result.decimals
@@ -102,24 +114,4 @@ def _define_computed(out: OutputColumn) -> ResultColumn:
     result.flags |= (0 if out.nullable else NOT_NULL) | (BINARY if is_computed and out.type.numeric else 0)
     if out.drops_enum_index:
         result.members = ()
-    return result
-
-
-def _define(out: OutputColumn) -> ResultColumn:
-    if out.view_column is not None:
-        flags = out.view_column.flags & ~NOT_NULL if out.nullable else out.view_column.flags
-        result = replace(out.view_column, name=out.name, flags=flags)
-        if out.type.textual and out.type.declared is None:
-            result.org_table = ""  # the row encoder relies on the length of a table's column
-        return result
-    if out.type.kind == "null":
-        return ResultColumn(out.name, _TYPE_NULL, 63, 0, BINARY)
-    source = None if out.origin is None else out.origin.source
-    if out.column is not None and out.table is not None:
-        source = out.column, out.table
-    if source is None:
-        return _define_computed(out)
-    result = table_column(*source, alias=out.alias, name=out.name)
-    if out.nullable:
-        result.flags &= ~NOT_NULL
     return result

@@ -50,7 +50,7 @@ def find_column(context: BindContext, node: exp.Column, scope: Scope) -> tuple[R
             if context.found_names is not None:
                 context.found_names.columns[id(node)] = column
             return column, current
-        current = None if current.barrier else current.parent
+        current = current.parent
     return None
 
 

@@ -66,9 +66,7 @@ class _Resolver:
         purpose = INDEX_PURPOSES.get(hint.name.removeprefix("NO_"))
         name = hint.block or ("" if purpose is None else hint.references[0][1])
         if (block := self.blocks.get(name.lower()) if name else own) is None:
-            self.warnings.append(
-                (ER.WARN_UNKNOWN_QB_NAME, f"Query block name `{name}` is not found for {hint.name} hint")
-            )
+            self._warn(ER.WARN_UNKNOWN_QB_NAME, f"Query block name `{name}` is not found for {hint.name} hint")
         elif purpose is not None:
             self._add_indexes(hint, block, purpose)
         elif hint.name != "QB_NAME":
@@ -83,9 +81,7 @@ class _Resolver:
         argument = f"{_quote(*hint.references[0])} {','.join(f' `{name}`' for name in names)}"
         given, earlier = {name.lower() for name in names}, block.indexes.setdefault(alias.lower(), {})
         if hint.name == "INDEX_MERGE" and len(names) == 1:
-            self.warnings.append(
-                (ER.WARN_INVALID_HINT, f"Invalid number of arguments for hint {hint.name}({argument})")
-            )
+            self._warn(ER.WARN_INVALID_HINT, f"Invalid number of arguments for hint {hint.name}({argument})")
             return
         related = [one for other, one in earlier.items() if "" in (purpose, other) and "MERGE" not in (purpose, other)]
         if purpose in earlier or any(not given or given & one for one in related):
@@ -125,13 +121,14 @@ class _Resolver:
         elif not _has_cycle(pairs):  # MySQL ignores such a hint without a warning
             JOIN_ORDER.set(block.source, tuple(pairs))
 
+    def _warn(self, errno: int, message: str) -> None:
+        self.warnings.append((errno, message))
+
     def _warn_conflict(self, hint: PlanHint, argument: str) -> None:
-        self.warnings.append(
-            (ER.WARN_CONFLICTING_HINT, f"Hint {hint.name}({argument}) is ignored as conflicting/duplicated")
-        )
+        self._warn(ER.WARN_CONFLICTING_HINT, f"Hint {hint.name}({argument}) is ignored as conflicting/duplicated")
 
     def _warn_unresolved(self, hint: PlanHint, name: str) -> None:
-        self.warnings.append((ER.UNRESOLVED_HINT_NAME, f"Unresolved name {name} for {hint.name} hint"))
+        self._warn(ER.UNRESOLVED_HINT_NAME, f"Unresolved name {name} for {hint.name} hint")
 
 
 def _has_cycle(pairs: set[tuple[str, str]]) -> bool:

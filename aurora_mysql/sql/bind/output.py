@@ -18,9 +18,7 @@ from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.parse.meta_keys import MetaKey
-from aurora_mysql.sql.result_types import (
-    NOT_NULL,
-)
+from aurora_mysql.sql.result_types import NOT_NULL
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_number_type, unify_types
 
 #: Keys in a query node's meta: its column names are never visible; its value is only compared.
@@ -59,16 +57,19 @@ def mark_merged(node: exp.Expression) -> None:
 
 def describe_item(name: str, e: Expr, *, merged: bool = False) -> OutputColumn:
     """Return the output column of a select item. Booleans become 0 and 1. See `mark_merged` for `merged`."""
-    t = derive_number_type(e) if e.type.kind == "bool" else e.type if merged else derive_displayed_type(e.type)
-    out, origin = OutputColumn(name, t), e.origin if t is e.type else None
-    if origin is not None and origin.relation is not None and origin.result_column is not None:
-        out.view_column = origin.result_column
-        if origin.relation.written_alias:
-            out.view_column = replace(out.view_column, table=origin.relation.written_alias)
-        out.nullable = origin.relation.nullable or not origin.result_column.flags & NOT_NULL
-    if origin is not None and origin.relation is not None and origin.column is not None:
-        out.column, out.table, out.alias = origin.column, origin.relation.table, origin.relation.shown_alias
-        out.nullable = origin.relation.nullable or origin.column.nullable
+    if e.type.kind == "bool":
+        return OutputColumn(name, derive_number_type(e))
+    if e.type.hides_digits and not merged:
+        return OutputColumn(name, derive_displayed_type(e.type))
+    out, origin = OutputColumn(name, e.type), e.origin
+    if origin is None or (relation := origin.relation) is None:
+        return out
+    if (shown := origin.result_column) is not None:
+        out.view_column = replace(shown, table=relation.written_alias) if relation.written_alias else shown
+        out.nullable = relation.nullable or not shown.flags & NOT_NULL
+    if origin.column is not None:
+        out.column, out.table, out.alias = origin.column, relation.table, relation.shown_alias
+        out.nullable = relation.nullable or origin.column.nullable
     return out
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
@@ -14,9 +13,7 @@ from aurora_mysql.sql.bound_tree.groups import Block, BoundAggregate, BoundWindo
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import CteKey, Relation, RelationColumn, Source
 from aurora_mysql.sql.bound_tree.sources import Join
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.plan import PlanContext
 
 #: The limit per FROM clause, as in MySQL.
 MAX_TABLES = 61
@@ -123,8 +120,6 @@ class Scope:
     #: The position of the current item, for error messages.
     item_number: int = 0
     windows: dict[str, exp.Window] = field(default_factory=dict)
-    #: Columns of enclosing queries are not visible from here.
-    barrier: bool = False
     #: The first MATCH in WHERE, by which the rows are sorted unless the query says otherwise.
     relevance: Expr | None = None
     joins: list[JoinCondition] = field(default_factory=list)
@@ -142,13 +137,12 @@ class Scope:
         return self.aggregates_allowed and not self.aggregate_depth
 
     def find_cte(self, name: str) -> Cte | None:
-        scope: Scope | None = self
-        while scope is not None:
-            cte = scope.ctes.get(name.lower())
-            if cte is not None:
-                return cte
-            scope = scope.parent
-        return None
+        cte = self.ctes.get(name.lower())
+        return self.parent.find_cte(name) if cte is None and self.parent is not None else cte
+
+    def find_entry(self, name: str) -> exp.Expression | None:
+        """Return the first select item with this name, apart from the columns of stars."""
+        return next((item for item, own, _ in self.entries if item is not None and own.lower() == name.lower()), None)
 
     def add(self, relation: Relation) -> None:
         """Add a relation. Raises 1066 for a duplicate alias, 1116 for too many tables (DuckDB plans them slowly)."""
@@ -192,7 +186,7 @@ class Scope:
         """
         if any(one.alias == table and one.find(name) for one in self.relations):
             return True
-        return self.parent is not None and not self.barrier and self.parent._has_exact_alias(table, name)
+        return self.parent is not None and self.parent._has_exact_alias(table, name)
 
     def _choose_column(self, name: str, matches: list[RelationColumn]) -> RelationColumn | None:
         """Resolve a name in GROUP BY or HAVING that several tables have. Return None if it is a select alias."""
@@ -229,5 +223,4 @@ def split_name(node: exp.Expression) -> list[str]:
 
 
 def display_name(node: exp.Column) -> str:
-    parts: list[exp.Expression | None] = [node.args.get("db"), node.args.get("table"), node.this]
-    return ".".join(p.name for p in parts if p is not None)
+    return ".".join(part.name for part in map(node.args.get, ("db", "table", "this")) if part is not None)

@@ -12,7 +12,7 @@ from aurora_mysql.sql.bound_tree.operators import BoundCase
 from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.functions.registry import ALL
 from aurora_mysql.sql.parse.tokens.keywords import word_set
-from aurora_mysql.sql.type_rules.collations import find_literal_conflict
+from aurora_mysql.sql.type_rules.collations import EXPLICIT, IMPLICIT, find_literal_conflict, make_mix_error
 
 #: The operands of each operator that need one common collation.
 _COMBINED = {**dict.fromkeys(word_set("eq neq lt lte gt gte"), ALL), "if": slice(1, None)}
@@ -32,10 +32,10 @@ def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     texts = [one for one in operands if one.type.kind == "string"]
     explicit = [one for one in texts if one.operation == "collate"]
     if len(explicit) > 1 and explicit[0].type.charset == explicit[1].type.charset:
-        return _find_conflict(explicit, "EXPLICIT", e.operation)
+        return _find_conflict(explicit, EXPLICIT, e.operation)
     columns = [one for one in texts if one.origin and one.origin.relation and one.origin.relation.table]
     if e.type.conflict and len(columns) == len(texts) == 2 and texts[0].type.charset != texts[1].type.charset:
-        return _find_conflict(columns, "IMPLICIT", e.operation)
+        return _find_conflict(columns, IMPLICIT, e.operation)
     is_choice = isinstance(e, BoundCase) or e.operation == "if" or get_properties(e.operation).is_lazy
     if explicit or not columns or is_choice or isinstance(e, GroupConcat):
         return None  # MySQL doesn't check the bytes of these operands.
@@ -70,11 +70,9 @@ def _list_combined(e: Expr) -> Sequence[Expr]:
     return () if combined is None else e.operands[combined]
 
 
-def _find_conflict(operands: Sequence[Expr], level: str, operation: str) -> MySQLError | None:
+def _find_conflict(operands: Sequence[Expr], level: int, operation: str) -> MySQLError | None:
     first, second = operands[0].type.collation, operands[1].type.collation
-    return (
-        None if first == second else mysql_error(ER.CANT_AGGREGATE_2COLLATIONS, first, level, second, level, operation)
-    )
+    return None if first == second else make_mix_error([(first, level), (second, level)], operation)
 
 
 def _find_unconvertible(operands: Sequence[Expr], target: str) -> MySQLError | None:

@@ -82,7 +82,7 @@ def bind_target_rows(
     values_written = [*extra_items, *(() if state is None else state.values)]
     queries.context.copies_instants = any(target_of(value) == INSTANT for value in values_written)
     parent, ctes = (None, ()) if with_ is None else bind_with(queries, with_, None)
-    binder, scope = queries.binder, Scope(parent=parent, database=plan_ctx.database)
+    binder, scope = queries.binder, Scope(parent=parent)
     FromClause(queries, scope).bind(source, [])
     found, items = _select_targets(scope.relations, targets, list_columns)
     scope.clause = "field list"

@@ -38,7 +38,7 @@ class Names:
         self._plan_ctx = replace(plan_ctx, pinned_params=set(), sized_params=set(), inlined_params=None, headings={})
         self._queries = StatementBinder(root, self._plan_ctx)
         self._found = self._queries.context.found_names = ResolvedNames()
-        self._first = self._last = Scope(database=plan_ctx.database)
+        self._first = self._last = Scope()
         #: The added tables, in the order of the text.
         self.relations: list[Relation] = []
 
@@ -49,7 +49,7 @@ class Names:
 
     def add_joined(self, source: exp.Expression) -> None:
         """Add one scope for a table and those that are joined to it."""
-        scope = Scope(parent=self._first, database=self._plan_ctx.database)
+        scope = Scope(parent=self._first)
         with self._binding():
             FromClause(self._queries, scope).bind(source, [])
         self._append(scope)

@@ -42,9 +42,6 @@ def list_matches(name: exp.Expression, tables: Mapping[str, Table]) -> list[tupl
 def bind_assigned_column(name: exp.Expression, tables: Mapping[str, Table]) -> tuple[str, Column]:
     """Return the only match of `list_matches`. Raises 1052, 1054."""
     if len(matches := list_matches(name, tables)) != 1:
-        raise mysql_error(
-            ER.NON_UNIQ_ERROR if matches else ER.BAD_FIELD_ERROR,
-            name.sql(dialect="mysql").replace("`", ""),
-            "field list",
-        )
+        written = name.sql(dialect="mysql").replace("`", "")
+        raise mysql_error(ER.NON_UNIQ_ERROR if matches else ER.BAD_FIELD_ERROR, written, "field list")
     return matches[0]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal, assert_never
+from typing import Literal
 
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
@@ -49,22 +49,12 @@ def derive_cast_type(
                 raise mysql_error(ER.TOO_BIG_PRECISION, size, "CAST", _MAX_SECOND_DIGITS)
             zero = t.zero if t.temporal else types.zero_date_level(settings.date_rules)
             return SqlType(target, scale=0 if target == "date" else size, zero=0 if target == "time" else zero)
-        case "binary":
-            if size > MAX_CAST_LENGTH:
-                raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, "cast as char", MAX_CAST_LENGTH)
-            return types.BINARY
-        case "int" | "year":
+        case "binary" if size > MAX_CAST_LENGTH:
+            raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, "cast as char", MAX_CAST_LENGTH)
+        case "year":
             return types.INT
-        case "uint":
-            return types.UINT
-        case "double":
-            return types.DOUBLE
-        case "float":
-            return SqlType("float")
-        case "json":
-            return types.JSON
         case _:
-            assert_never(target)
+            return SqlType(target)
 
 
 def _make_decimal(precision: int, scale: int) -> SqlType:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import reduce
+from operator import attrgetter
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.collations.keys import (
@@ -30,6 +31,8 @@ CONNECTION_COLLATION = "utf8mb4_0900_ai_ci"
 #: literals and non-strings.
 EXPLICIT, NONE, IMPLICIT, SYSCONST, COERCIBLE = range(5)
 _NAMES = {EXPLICIT: "EXPLICIT", NONE: "NONE", IMPLICIT: "IMPLICIT", SYSCONST: "SYSCONST", COERCIBLE: "COERCIBLE"}
+_is_coercible = attrgetter("type.coercible")
+_get_variable_collation = attrgetter("type.variable_collation")
 
 
 def _is_plain_literal(e: Typed) -> bool:
@@ -37,7 +40,7 @@ def _is_plain_literal(e: Typed) -> bool:
 
 
 def _list_deciding(operands: Sequence[Typed]) -> Sequence[Typed]:
-    if not any(e.type.variable_collation for e in operands):
+    if not any(map(_get_variable_collation, operands)):
         return operands
     deciding = types.list_deciding_strings([e.type for e in operands if not e.is_system_constant])
     return [e for e in operands if e.explicit or e.is_system_constant or e.type in deciding]
@@ -50,7 +53,7 @@ def coercibility_of(e: Typed) -> int:
         return SYSCONST
     if e.type.kind == "json":
         return IMPLICIT
-    if e.type.kind != "string" or _is_plain_literal(e) or e.type.coercible or not e.type.collation:
+    if e.type.kind != "string" or e.type.coercible or not e.type.collation or _is_plain_literal(e):
         return COERCIBLE
     return NONE if e.type.conflict else IMPLICIT
 
@@ -62,14 +65,14 @@ def combine_collations(operands: Sequence[Typed], connection: str) -> tuple[str,
     if len({e.type.collation for e in operands if e.explicit}) > 1:
         # The COLLATE inside a view or derived table gives way to another, where MySQL reports a conflict.
         operands = [Operand(e.type) if e.explicit and e.origin is not None else e for e in operands]
-    if any(e.type.coercible for e in operands):
+    if any(map(_is_coercible, operands)):
         # A literal gives way to the collation of a function's result, where MySQL may report a conflict.
         operands = [e for e in operands if e.type.coercible or coercibility_of(e) != COERCIBLE]
     for e in operands:
         t = text_if_json(e.type)
         current = ((t.collation if t.kind == "string" else None) or connection, coercibility_of(e))
         combined = current if combined is None else merge_collations(combined, current)
-    if combined is not None and combined[1] == NONE and all(e.type.coercible for e in operands):
+    if combined is not None and combined[1] == NONE and all(map(_is_coercible, operands)):
         return operands[0].type.collation or connection, COERCIBLE  # MySQL reports a conflict.
     return combined or (connection, COERCIBLE)
 
@@ -87,13 +90,16 @@ def comparison_collation(operands: Sequence[Typed], operation: str, connection: 
     """Return the collation in which `operands` are compared. Raises 1267 (two), 1270 (three) or 1271 (more)."""
     collation, level = combine_collations(operands, connection)
     if level != NONE:
-        return connection if level == COERCIBLE and not any(e.type.coercible for e in operands) else collation
+        return connection if level == COERCIBLE and not any(map(_is_coercible, operands)) else collation
+    raise make_mix_error([(e.type.collation or connection, coercibility_of(e)) for e in operands], operation)
+
+
+def make_mix_error(operands: Sequence[tuple[str | None, int]], operation: str) -> MySQLError:
+    """Return the error for an illegal mix, given the collation and the coercibility of each operand."""
     if len(operands) > 3:
-        raise mysql_error(ER.CANT_AGGREGATE_NCOLLATIONS, operation)
-    details = [x for e in operands for x in (e.type.collation or connection, _NAMES[coercibility_of(e)])]
-    raise mysql_error(
-        ER.CANT_AGGREGATE_2COLLATIONS if len(operands) == 2 else ER.CANT_AGGREGATE_3COLLATIONS, *details, operation
-    )
+        return mysql_error(ER.CANT_AGGREGATE_NCOLLATIONS, operation)
+    errno = ER.CANT_AGGREGATE_2COLLATIONS if len(operands) == 2 else ER.CANT_AGGREGATE_3COLLATIONS
+    return mysql_error(errno, *(x for name, level in operands for x in (name, _NAMES[level])), operation)
 
 
 def is_ci(collation: str | None) -> bool:
@@ -153,16 +159,7 @@ def find_literal_conflict(operands: Sequence[Typed], operation: str) -> MySQLErr
     if len(set(charsets)) < 2 or None in charsets or any(e.type.collation for e in operands):
         return None
     named = [(CHARSETS[str(charset)].default_collation, COERCIBLE) for charset in charsets]
-    if reduce(merge_collations, named)[1] != NONE:
-        return None
-    details = [x for name, level in named for x in (name, _NAMES[level])] if len(named) <= 3 else []
-    return mysql_error(
-        {2: ER.CANT_AGGREGATE_2COLLATIONS, 3: ER.CANT_AGGREGATE_3COLLATIONS}.get(
-            len(named), ER.CANT_AGGREGATE_NCOLLATIONS
-        ),
-        *details,
-        operation,
-    )
+    return make_mix_error(named, operation) if reduce(merge_collations, named)[1] == NONE else None
 
 
 def as_searched(e: Typed) -> Typed:
@@ -180,7 +177,7 @@ def derive_collated_type(e: Typed, name: str) -> SqlType:
 def inherit_collation(settings: SessionSettings, parts: Sequence[Typed], t: SqlType) -> Operand:
     """Describe a string of type `t` that consists of `parts`."""
     collation, level = combine_collations(parts, settings.collation_connection)
-    if level == COERCIBLE and not any(e.type.coercible for e in parts):
+    if level == COERCIBLE and not any(map(_is_coercible, parts)):
         return Operand(t)
     source = types.find_variable_collation([e.type for e in _list_deciding(parts)])
     t = replace(t, collation=collation, coercible=level == COERCIBLE, conflict=level == NONE, variable_collation=source)

@@ -32,9 +32,9 @@ def find_tolerance(a: Typed, c: Typed) -> str | None:
 
     As in MySQL, it is half of the last decimal if a floating-point number takes part and both have fixed decimals.
     """
-    sides = a.type, c.type
+    sides = [a.type, c.type]
     floats = [t for t in sides if t.kind in ("float", "double")]
-    if not floats or not all(t.numeric for t in sides) or (common := types.computed_double([*sides])) == types.DOUBLE:
+    if not (floats and a.type.numeric and c.type.numeric) or (common := types.computed_double(sides)) == types.DOUBLE:
         return None
     # Stored values are already rounded, and a plain comparison can use an index or a hash join.
     is_stored = all(t.declared is not None for t in floats) and all(t.display_scale is None for t in sides)
@@ -98,8 +98,8 @@ def has_range_collation(operands: Sequence[Typed]) -> bool:
 
 def has_list_collation(operands: Sequence[Typed]) -> bool:
     """Return True if a COLLATE clause or a variable among the values of IN decides for the whole list."""
-    is_decided = any(e.explicit or _overrides_collation(e, operands[0]) for e in operands[1:])
-    return is_decided and all(e.type.kind == "string" for e in operands)
+    are_strings = all(e.type.kind == "string" for e in operands)
+    return are_strings and any(e.explicit or _overrides_collation(e, operands[0]) for e in operands[1:])
 
 
 def is_integer_list(e: Typed, values: Sequence[Typed]) -> bool:

@@ -19,12 +19,9 @@ def quotient_digits(scale1: int, scale2: int, increment: int) -> int:
 
     `increment` is div_precision_increment: a quotient displays that many more decimals than its dividend.
     """
-    words1, words2 = (
-        -(-scale1 // _DIGITS_PER_WORD) * _DIGITS_PER_WORD,
-        -(-scale2 // _DIGITS_PER_WORD) * _DIGITS_PER_WORD,
-    )
-    more = max(0, increment - (words1 - scale1 + words2 - scale2))
-    return -(-(words1 + words2 + more) // _DIGITS_PER_WORD) * _DIGITS_PER_WORD
+    padding = -scale1 % _DIGITS_PER_WORD + -scale2 % _DIGITS_PER_WORD  # Each scale is padded to whole words.
+    digits = scale1 + scale2 + max(padding, increment)
+    return digits + -digits % _DIGITS_PER_WORD
 
 
 def wide(precision: int, scale: int) -> SqlType:

@@ -17,7 +17,6 @@ from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.text_format import format_datetime, format_fitted, format_time, to_text
 from aurora_mysql.catalog.values.wide_decimal import SCALE, strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.sql.result import ResultColumn, Value, add_collation
 from aurora_mysql.sql.result_types import ENUM, ZEROFILL
 from aurora_mysql.sql.type_rules.types import from_column_type
@@ -32,8 +31,6 @@ SIZED_STRING_TYPES = ("char", "varchar", "binary", "varbinary")
 BLOB_TYPES = ("tinyblob", "blob", "mediumblob", "longblob")
 #: A user variable holds a date or time as a string of this collation.
 TEMPORAL_COLLATION = "latin1_swedish_ci"
-_MEMBER_TYPES = ("enum", "set")
-_NUMERIC_TYPES = INTEGER_TYPES | {"decimal", "float", "double", "bit", "year"}
 _FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _JSON, _DECIMAL = 4, 7, 11, 12, 13, 245, 246  # type codes of the protocol
 _BIT = 16
 
@@ -42,7 +39,8 @@ def find_converters(columns: Sequence[ResultColumn], targets: Sequence[Column]) 
     """Return the converters, by column position, that a query's values need before `targets` store them."""
     converters: dict[int, Converter] = {}
     for index, (column, target) in enumerate(zip(columns, targets, strict=False)):
-        is_binary = from_column_type(target.type).kind == "binary"
+        t = from_column_type(target.type)
+        is_binary = t.kind == "binary"
         if column.type_code == _FLOAT and target.type.name in SIZED_STRING_TYPES:
             converters[index] = partial(_fit_float, 1 if target.type.length is None else target.type.length)
         elif column.flags & ZEROFILL and column.type_code != _DECIMAL and target.type.name in SIZED_STRING_TYPES:
@@ -53,13 +51,11 @@ def find_converters(columns: Sequence[ResultColumn], targets: Sequence[Column]) 
             converters[index] = formatter
         elif is_binary and column.byte_codec is not None:
             converters[index] = partial(_encode, column.byte_codec)
-        elif column.type_code == _JSON and (
-            target.type.name in _NUMERIC_TYPES or from_column_type(target.type).temporal
-        ):
+        elif column.type_code == _JSON and (t.numeric or t.temporal):
             converters[index] = lambda value: json_number_text(value) if isinstance(value, str) else value
-        elif column.type_code == _JSON and target.type.name in _MEMBER_TYPES:
+        elif column.type_code == _JSON and t.is_enum_or_set:
             converters[index] = _document_text
-        elif target.type.name in _NUMERIC_TYPES and column.members:
+        elif t.numeric and column.members:
             converters[index] = partial(_enum_number if column.flags & ENUM else _set_number, column.members)
     return converters
 

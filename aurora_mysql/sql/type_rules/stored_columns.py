@@ -96,10 +96,8 @@ def _find_common_type(e: TrimmedItem, t: SqlType) -> ColumnType | None:
         return ColumnType("double", digits, scale) if digits <= 255 and e.operation in ("union", "ifnull") else None
     if t.kind in ("decimal", "float") and all(source == first for source in sources):
         return replace(first, zerofill=False)
-    keeps_string = (
-        len(sources) == 1 and e.operation in ("min", "max", "union") and t.collation in (None, first.collation)
-    )
-    return first if keeps_string and first.name in ("enum", "set", "char") else None
+    is_kept = len(sources) == 1 and e.operation in ("min", "max", "union") and t.collation in (None, first.collation)
+    return first if is_kept and first.name in ("enum", "set", "char") else None
 
 
 def _choose_integer_type(e: TrimmedItem, t: SqlType, *, is_view: bool) -> ColumnType:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import reduce
 from typing import Literal
 
@@ -20,8 +20,6 @@ TypeKind = Literal[
     "string", "binary", "json", "date", "datetime", "time",
 ]  # fmt: skip
 NUMERIC = frozenset[TypeKind]({"bool", "int", "uint", "bit", "decimal", "double", "float", "wide"})
-INTEGRAL = frozenset[TypeKind]({"bool", "int", "uint", "bit"})
-TEMPORAL = frozenset[TypeKind]({"date", "datetime", "time"})
 #: These column types have the names of their kinds.
 _KINDS_WITHOUT_SIZE: dict[str, TypeKind] = {"bit": "bit", "double": "double", "float": "float", "json": "json"}
 MAX_DIGITS = 38
@@ -63,45 +61,34 @@ class SqlType:
     #: If the collation comes from a variable, the one with which it competes. See `list_deciding_strings`.
     variable_collation: str | None = None
 
+    # The remaining fields follow from those above. Every stage reads them too often for properties.
+    numeric: bool = field(init=False, repr=False, compare=False)
+    integral: bool = field(init=False, repr=False, compare=False)
+    temporal: bool = field(init=False, repr=False, compare=False)
+    textual: bool = field(init=False, repr=False, compare=False)
+    is_year: bool = field(init=False, repr=False, compare=False)
+    #: True for an exact quotient, and for a value that is computed from one. See `display_scale`.
+    hides_digits: bool = field(init=False, repr=False, compare=False)
+    #: The character set of a string. None means the connection's.
+    charset: str | None = field(init=False, repr=False, compare=False)
+    #: The Python codec that gives the bytes of a string, or None if they are UTF-8.
+    byte_codec: str | None = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        assign = object.__setattr__  # The class is frozen.
+        assign(self, "numeric", self.kind in NUMERIC)
+        assign(self, "integral", self.kind in ("bool", "int", "uint", "bit"))
+        assign(self, "temporal", self.kind in ("date", "datetime", "time"))
+        assign(self, "textual", self.kind in ("string", "binary", "json"))
+        assign(self, "is_year", self.declared is not None and self.declared.name == "year")
+        assign(self, "hides_digits", self.display_scale is not None and self.kind in ("decimal", "wide"))
+        assign(self, "charset", self.collation.partition("_")[0] if self.collation else self.literal_charset)
+        assign(self, "byte_codec", NON_UTF8_CODECS.get(self.charset or "") if self.kind == "string" else None)
+
     @property
     def decimals(self) -> int:
         """The scale that the client sees."""
         return self.scale if self.display_scale is None else self.display_scale
-
-    @property
-    def hides_digits(self) -> bool:
-        """True for an exact quotient, and for a value that is computed from one. See `display_scale`."""
-        return self.display_scale is not None and self.kind in ("decimal", "wide")
-
-    @property
-    def numeric(self) -> bool:
-        return self.kind in NUMERIC
-
-    @property
-    def integral(self) -> bool:
-        return self.kind in INTEGRAL
-
-    @property
-    def temporal(self) -> bool:
-        return self.kind in TEMPORAL
-
-    @property
-    def textual(self) -> bool:
-        return self.kind in ("string", "binary", "json")
-
-    @property
-    def charset(self) -> str | None:
-        """The character set of a string. None means the connection's."""
-        return self.collation.partition("_")[0] if self.collation else self.literal_charset
-
-    @property
-    def byte_codec(self) -> str | None:
-        """The Python codec that gives the bytes of a string, or None if they are UTF-8."""
-        return NON_UTF8_CODECS.get(self.charset or "") if self.kind == "string" else None
-
-    @property
-    def is_year(self) -> bool:
-        return self.declared is not None and self.declared.name == "year"
 
     @property
     def is_unsigned_integer(self) -> bool:
@@ -248,11 +235,9 @@ SIGNED_DIGITS = 18
 
 def unify(types: list[SqlType]) -> SqlType:
     """Return the common type of CASE, COALESCE or UNION branches."""
-    non_null = [
-        t.without_declaration() if t.kind in ("double", "float") and len(types) > 1 else t
-        for t in types
-        if t.kind != "null"
-    ]
+    if len(types) > 1:
+        types = [t.without_declaration() if t.kind in ("double", "float") else t for t in types]
+    non_null = [t for t in types if t.kind != "null"]
     if not non_null:
         return NULL
     kinds = {t.kind for t in non_null}
@@ -265,15 +250,11 @@ def unify(types: list[SqlType]) -> SqlType:
             # A TIMESTAMP must stay one, because a table that is created from it follows the session's time zone.
             declared = widest.declared if all(t.is_timestamp for t in non_null) else None
             return SqlType(first.kind, scale=widest.scale, declared=declared, zero=max(t.zero for t in non_null))
-        if first.kind in ("double", "float") and any(
-            (t.scale, t.display_scale) != (first.scale, first.display_scale) for t in non_null
-        ):
+        if first.kind in ("double", "float") and len({(t.scale, t.display_scale) for t in non_null}) > 1:
             return _unify_doubles(non_null)
         if all(t.is_geometry for t in non_null):
             return GEOMETRY
-        if all(t.declared == first.declared for t in non_null):
-            return first
-        return replace(first, declared=None)
+        return first if all(t.declared == first.declared for t in non_null) else replace(first, declared=None)
     if "float" in kinds and all(map(_fits_float, non_null)):
         return SqlType("float")
     if kinds <= NUMERIC:
@@ -283,7 +264,7 @@ def unify(types: list[SqlType]) -> SqlType:
         if kinds & {"decimal", "wide"} or ("int" in kinds and exceeds_signed):
             return _unify_decimals(non_null)
         return INT if "int" in kinds else UINT
-    if kinds <= {"date", "datetime"} or kinds <= {"datetime", "time"} or kinds <= {"date", "time"}:
+    if len(kinds) == 2 and kinds <= {"date", "datetime", "time"}:
         return SqlType("datetime", scale=max(t.scale for t in non_null), zero=max(t.zero for t in non_null))
     if "binary" in kinds:
         return BINARY

@@ -1,4 +1,4 @@
-"""Binds WITH [RECURSIVE]."""
+"""Binds WITH [RECURSIVE], and checks the recursive parts for the forms that MySQL refuses."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ from functools import partial
 
 from sqlglot import exp
 
-from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.order import bind_limit, order_by_row_number
-from aurora_mysql.sql.bind.clauses.recursive_parts import can_reject_rows, find_violation, list_references
 from aurora_mysql.sql.bind.clauses.set_operations import convert_branch
 from aurora_mysql.sql.bind.output import list_column_names, make_relation, read_columns
 from aurora_mysql.sql.bind.protocols import QueryBinder
@@ -17,6 +16,8 @@ from aurora_mysql.sql.bound_tree.queries import LengthCheck, Recursion, Wrapper
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.relations import CteKey, Source
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource
+from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS
 
@@ -25,17 +26,17 @@ def bind_with(
     queries: QueryBinder, with_: exp.Expression, parent: Scope | None
 ) -> tuple[Scope, list[tuple[CteKey, Query]]]:
     """Return a scope with the CTEs, and their queries. Raises 1066 for a duplicate name."""
-    scope, is_recursive = Scope(parent=parent, database=queries.database), bool(with_.args.get("recursive"))
+    scope, is_recursive = Scope(parent=parent), bool(with_.args.get("recursive"))
     queries.context.recursive |= is_recursive
     for node in with_.expressions:
         alias, body, key, bind_again = node.args["alias"], node.this, CteKey(), None
         if alias.name.lower() in scope.ctes:
             raise mysql_error(ER.NONUNIQ_TABLE, alias.name)
-        if is_recursive and list_references(body, alias.name):
+        if is_recursive and _list_references(body, alias.name):
             query = _bind_recursion(queries, body, alias, key, scope)
         else:
             query = queries.derived_query(body, scope)
-            earlier = Scope(parent=parent, database=queries.database, ctes=dict(scope.ctes))
+            earlier = Scope(parent=parent, ctes=dict(scope.ctes))
             bind_again = None if query.materialized else partial(queries.try_bind_again, body, earlier)
         scope.ctes[alias.name.lower()] = Cte(key, query, list_column_names(alias, query), bind_again=bind_again)
     return scope, [(cte.key, cte.query) for cte in scope.ctes.values()]
@@ -61,18 +62,15 @@ def _bind_recursion(
     """Bind a recursive CTE. Its column types come from the non-recursive part."""
     parts: list[exp.SetOperation] = []
     context, seed, name = queries.context, body, alias.name
-    while isinstance(seed, exp.Union) and list_references(seed.expression, name):
+    while isinstance(seed, exp.Union) and _list_references(seed.expression, name):
         if seed.args.get("order") or (seed is not body and seed.args.get("limit")):
             raise unsupported("ORDER BY over UNION in recursive Common Table Expression")
         parts.insert(0, seed)
         seed = seed.this
-    if not parts or list_references(seed, name):
-        raise mysql_error(
-            ER.CTE_RECURSIVE_REQUIRES_NONRECURSIVE_FIRST
-            if isinstance(body, exp.Union)
-            else ER.CTE_RECURSIVE_REQUIRES_UNION,
-            name,
-        )
+    if not parts or _list_references(seed, name):
+        if not isinstance(body, exp.Union):
+            raise mysql_error(ER.CTE_RECURSIVE_REQUIRES_UNION, name)
+        raise mysql_error(ER.CTE_RECURSIVE_REQUIRES_NONRECURSIVE_FIRST, name)
     first, columns = queries.query(seed, scope), []
     for column, column_name in zip(first.columns, names := list_column_names(alias, first), strict=True):
         t = {"null": types.STRING, "float": types.DOUBLE}.get(column.type.kind) or column.type.without_declaration()
@@ -92,8 +90,8 @@ def _bind_recursion(
     )
     scope.ctes[name.lower()] = Cte(key, query, names, name)
     for part in parts:
-        if (error := find_violation(part.expression, name)) is not None:
-            if not (is_distinct or query.limit or can_reject_rows(part.expression)):
+        if (error := _find_violation(part.expression, name)) is not None:
+            if not (is_distinct or query.limit or _can_reject_rows(part.expression)):
                 raise error
             context.warn_extension(error)
             query.reads_single_rows = False
@@ -111,3 +109,43 @@ def _convert_step(step: Query, columns: list[OutputColumn]) -> Wrapper:
         if (max_chars := column.max_chars()) < UNBOUNDED_CHARS:
             items[at] = LengthCheck(column.type, (items[at],), max_chars=max_chars)
     return Wrapper(columns=columns, sources=source, input_order=(order_by_row_number(source),), items=items)
+
+
+def _list_references(node: exp.Expression, name: str) -> list[exp.Table]:
+    return [table for table in node.find_all(exp.Table) if table.name.lower() == name.lower() and not table.db]
+
+
+def _find_violation(step: exp.Expression, name: str) -> MySQLError | None:
+    """Return MySQL's error for a recursive part of the CTE `name`, or None if the part is valid."""
+    step = unwrap(step)
+    if isinstance(step, exp.Except | exp.Intersect):
+        return mysql_error(ER.CTE_RECURSIVE_NOT_UNION)
+    if step.args.get("group") or any(contains_aggregate(item) or contains_window(item) for item in step.expressions):
+        return mysql_error(ER.CTE_RECURSIVE_FORBIDS_AGGREGATION, name)
+    if not isinstance(step, exp.Select) or any(map(step.args.get, ("order", "limit", "distinct"))):
+        return unsupported("ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression")
+    table, *others = _list_references(step, name)
+    if others or table.parent_select is not step:
+        return mysql_error(ER.CTE_RECURSIVE_REQUIRES_SINGLE_REFERENCE, name)
+    return mysql_error(ER.CTE_RECURSIVE_FORBIDDEN_JOIN_ORDER, name) if _must_be_read_later(table, step) else None
+
+
+def _must_be_read_later(table: exp.Table, step: exp.Select) -> bool:
+    """Return True if an outer join or STRAIGHT_JOIN puts another table before `table`."""
+    node: exp.Expression = table
+    while node is not step and isinstance(parent := node.parent, exp.Expression):
+        joins = parent.args.get("joins") or []
+        later = joins[next((at + 1 for at, join in enumerate(joins) if join is node), 0) :]
+        if any(join.side == "RIGHT" for join in later):
+            return True
+        if isinstance(node, exp.Join) and (node.side == "LEFT" or node.kind == "STRAIGHT_JOIN"):
+            return True
+        node = parent
+    return False
+
+
+def _can_reject_rows(step: exp.Expression) -> bool:
+    """Return True if the part has a condition. Without one, UNION ALL repeats it forever."""
+    if step.find(exp.Where, exp.Having, exp.Except, exp.Intersect, exp.Offset, exp.JSONTable):
+        return True
+    return any(not join.side and any(map(join.args.get, ("on", "using", "method"))) for join in step.find_all(exp.Join))

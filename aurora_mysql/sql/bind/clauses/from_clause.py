@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from sqlglot import exp
 
@@ -35,18 +34,18 @@ from aurora_mysql.sql.parse.folded_names import get_written_alias
 from aurora_mysql.sql.parse.hints import FIXED_ORDER
 from aurora_mysql.sql.parse.joins import FOLLOWS_COMMA, is_comma
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.memoize import identity_cache
-
-_Source = TypeVar("_Source", bound=Source)
 
 #: Views nested deeper than this are treated as a cycle.
 MAX_VIEW_DEPTH = 32
 _JOIN_KINDS = ("", "INNER", "OUTER", "CROSS", "STRAIGHT_JOIN", "STRAIGHT")
-_GRANT_TABLES = frozenset(
-    ("user", "db", "tables_priv", "columns_priv", "procs_priv", "proxies_priv", "global_grants", "role_edges",
-     "default_roles")
-)  # fmt: skip
+_GRANT_TABLES = word_set(
+    "user db tables_priv columns_priv procs_priv proxies_priv global_grants role_edges default_roles"
+)
+#: These errors in the query of a view make it invalid.
+_INVALID_VIEW_ERRORS = ER.BAD_FIELD_ERROR, ER.NO_SUCH_TABLE, ER.BAD_DB_ERROR, ER.VIEW_INVALID, ER.SP_DOES_NOT_EXIST
 
 
 @dataclass
@@ -86,17 +85,14 @@ def lookup_for_read(node: exp.Table, current: str, plan_ctx: PlanContext) -> Tab
     database = database or current
     if database and not is_target(node):
         with plan_ctx.needs.use_context(get_security_context(node)):
-            plan_ctx.require_on_table(read_privilege(node), *grant_name(plan_ctx, database, name))
+            plan_ctx.require_on_table(read_privilege(node), *_grant_name(plan_ctx, database, name))
     return lookup_relation(node, current, plan_ctx)
 
 
-def grant_name(plan_ctx: PlanContext, database: str, name: str) -> tuple[str, str]:
+def _grant_name(plan_ctx: PlanContext, database: str, name: str) -> tuple[str, str]:
     """Return the name as it appears in grants. The names of system tables are case-insensitive."""
-    return (
-        (database.lower(), name.lower())
-        if plan_ctx.services.system_tables.find(database, name) is not None
-        else (database, name)
-    )
+    is_system_table = plan_ctx.services.system_tables.find(database, name) is not None
+    return (database.lower(), name.lower()) if is_system_table else (database, name)
 
 
 def lookup_relation(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
@@ -107,12 +103,9 @@ def lookup_relation(node: exp.Table, current: str, plan_ctx: PlanContext) -> Tab
         raise mysql_error(ER.NO_DB_ERROR)
     catalog = plan_ctx.catalog_of(node)
     source = catalog.tables.get((database, name)) or catalog.views.get((database, name))
-    if source is not None:
-        return source
-    virtual = plan_ctx.services.system_tables.find(database, name)
-    if virtual is not None:
-        return virtual
-    raise mysql_error(ER.NO_SUCH_TABLE, database, name)
+    if (found := source or plan_ctx.services.system_tables.find(database, name)) is None:
+        raise mysql_error(ER.NO_SUCH_TABLE, database, name)
+    return found
 
 
 def partition_condition(table: Table | None, clause: exp.Expression) -> exp.Expression:
@@ -139,7 +132,8 @@ def _list_typed_columns(table: Table) -> list[tuple[Column, types.SqlType]]:
 
 def bind_stored_table(context: BindContext, table: Table, alias: str, hints: IndexHints = NO_HINTS) -> TableSource:
     """Return one occurrence of a base table."""
-    context.use(table)
+    if table.id not in [one.id for one in context.tables]:
+        context.tables.append(table)
     columns = [RelationColumn(c.name, t, c, c.invisible) for c, t in _list_typed_columns(table)]
     irregular = context.plan_ctx.engine.irregular_values.get(table.id)
     context.plan_ctx.dependencies.add_irregular(table.id, irregular)
@@ -147,11 +141,7 @@ def bind_stored_table(context: BindContext, table: Table, alias: str, hints: Ind
         for column in columns:
             column.type = _allow_irregular(column.type, irregular)
     context.table_sources.append(source := TableSource(alias, table, hints))
-    return _name_source(source, table.database, columns, table)
-
-
-def _name_source(source: _Source, database: str, columns: list[RelationColumn], table: Table | None = None) -> _Source:
-    source.relation = Relation(source.alias, database, columns, table, source=source)
+    source.relation = Relation(alias, table.database, columns, table, source=source)
     return source
 
 
@@ -197,16 +187,15 @@ class FromClause:
     # --- factors ---------------------------------------------------------------------------------------------
 
     def factor(self, node: exp.Expression, left: JoinTree | None) -> JoinTree | None:
-        tree: JoinTree | None
+        alias = node.args.get("alias")
         if isinstance(node, exp.Table):
             tree = self.table(node, left)
         elif isinstance(node, exp.Lateral):
-            tree = self.derived(node.this, node.args.get("alias"), left)
+            tree = self.derived(node.this, alias, left)
         elif isinstance(node, exp.Values):
-            tree = self.derived(node, node.args.get("alias"), None)
+            tree = self.derived(node, alias, None)
         elif isinstance(node, exp.Subquery | exp.Paren):
             inner = node.this
-            alias = node.args.get("alias")
             if alias is not None or (isinstance(inner, exp.Query) and not isinstance(inner, exp.Subquery)):
                 tree = self.derived(node if inner is None else inner, alias, None)
             else:
@@ -219,18 +208,17 @@ class FromClause:
             tree = self.join(tree, join)
         return tree
 
-    def table(self, node: exp.Table, left: JoinTree | None = None) -> JoinTree | None:
-        if isinstance(this := node.this, exp.JSONTable):
-            relations = [] if left is None else left.relations
-            before = Scope(parent=self.scope.parent, relations=relations, ctes=self.scope.ctes)
+    def table(self, node: exp.Table, left: JoinTree | None) -> JoinTree | None:
+        if isinstance(this := node.args["this"], exp.JSONTable):
+            before = Scope(parent=self.scope.parent, ctes=self.scope.ctes)
             if left is not None:
+                before.relations = left.relations
                 before.merged = left.merged
             return _leaf(bind_json_table(self.queries.binder, this, node.alias, before))
         if not isinstance(this, exp.Identifier):
             raise unsupported(this.sql(dialect="mysql")[:64])
-        for part in ("version", "sample", "pivots", "changes"):
-            if node.args.get(part):
-                raise unsupported(part.upper())
+        if part := next(filter(node.args.get, ("version", "sample", "pivots", "changes")), None):
+            raise unsupported(part.upper())
         name, _, db = split_name(node)
         alias = node.alias or name
         if not db:
@@ -241,28 +229,26 @@ class FromClause:
         plan_ctx = self.context.plan_ctx
         source = lookup_for_read(node, self.queries.database, plan_ctx)
         database = db or self.queries.database
-        with plan_ctx.needs.use_context(get_security_context(node)):
-            actor = plan_ctx.needs.security_ctx
-            if isinstance(source, SystemTable):
-                tree = self.system_table(node, source, database, alias)
-            elif isinstance(source, View):
-                with plan_ctx.needs.use_context(actor.enter_view(source)):
-                    tree = self.view(source, alias)
-            else:
-                if source.temporary:
-                    _warn_if_reopened(self.context, node, source, alias)
-                tree = _leaf(bind_stored_table(self.context, source, alias, bind_index_hints(source, node)))
+        actor = get_security_context(node) or plan_ctx.needs.security_ctx
+        if isinstance(source, SystemTable):
+            tree = self.system_table(node, source, database, alias)
+        elif isinstance(source, View):
+            with plan_ctx.needs.use_context(actor.enter_view(source)):
+                tree = self.view(source, alias)
+        else:
+            if source.temporary:
+                _warn_if_reopened(self.context, node, source, alias)
+            tree = _leaf(bind_stored_table(self.context, source, alias, bind_index_hints(source, node)))
         if node.args.get("partition") is not None:
             self.restrict_to_partitions(tree, node)
         if not isinstance(source, Table) or not source.temporary:
-            tree.relations[0].column_privilege = (actor, (read_privilege(node), *grant_name(plan_ctx, database, name)))
+            tree.relations[0].column_privilege = (actor, (read_privilege(node), *_grant_name(plan_ctx, database, name)))
         return tree
 
     def restrict_to_partitions(self, tree: JoinTree, node: exp.Table) -> None:
         condition = partition_condition(tree.relations[0].table, node.args["partition"])
         assert isinstance(tree.sources, TableSource), "only a base table has partitions"
-        scope = Scope(database=tree.sources.table.database, relations=tree.relations)
-        tree.sources.partitions = self.queries.binder.bind_condition(condition, scope)
+        tree.sources.partitions = self.queries.binder.bind_condition(condition, Scope(relations=tree.relations))
 
     def system_table(self, node: exp.Table, table: SystemTable, database: str, alias: str) -> JoinTree:
         use = use_system_table(self.context, table)
@@ -275,7 +261,8 @@ class FromClause:
         if any(table is other for other in services.system_tables.catalog_tables.values()):
             use.opens_view = True
             source = SuppliedSource(alias, make_loader(use, services), len(columns), use=use)
-        return _leaf(_name_source(source, database, columns))
+        source.relation = Relation(alias, database, columns, source=source)
+        return _leaf(source)
 
     def view(self, view: View, alias: str) -> JoinTree:
         queries = self.queries
@@ -290,13 +277,7 @@ class FromClause:
         try:
             query = queries.derived_query(ast, None)
         except MySQLError as error:
-            if error.errno in (
-                ER.BAD_FIELD_ERROR,
-                ER.NO_SUCH_TABLE,
-                ER.BAD_DB_ERROR,
-                ER.VIEW_INVALID,
-                ER.SP_DOES_NOT_EXIST,
-            ):
+            if error.errno in _INVALID_VIEW_ERRORS:
                 raise mysql_error(ER.VIEW_INVALID, view.database, view.name) from None
             raise
         finally:
@@ -329,14 +310,15 @@ class FromClause:
 
     def join(self, left: JoinTree | None, node: exp.Join, hidden: Sequence[Relation] = ()) -> JoinTree | None:
         """Join a table to `left`. Warn if the condition reads the tables that are `hidden` from it in MySQL."""
+        side, kind, method = [(node.args.get(part) or "").upper() for part in ("side", "kind", "method")]
         # A lateral table can't depend on the nullable side of a join.
-        right = self.factor(node.this, left) if node.side != "RIGHT" else self._non_lateral_factor(node.this, left)
+        right = self.factor(node.this, left) if side != "RIGHT" else self._non_lateral_factor(node.this, left)
         if left is None or right is None:
             return left or right
-        side, kind, natural = node.side, node.kind, node.method == "NATURAL"
         if kind not in _JOIN_KINDS or side not in ("", "LEFT", "RIGHT"):
             raise unsupported(f"{side} {kind} JOIN".strip())
         on, using = node.args.get("on"), node.args.get("using")
+        natural = method == "NATURAL"
         if side and on is None and not using and not natural:
             raise mysql_error(ER.PARSE_ERROR, "", 1)
         optional = right.relations if side == "LEFT" else left.relations if side == "RIGHT" else []
@@ -355,9 +337,10 @@ class FromClause:
         tests: list[Expr] = []
         star = both.star
         merged = both.merged
-        names = [name.name for name in using] if using else _common_names(left, right) if natural else []
-        pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
+        pairs = []
         if natural or using:
+            names = [name.name for name in using] if using else _common_names(left, right)
+            pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
             _warn_if_ambiguous(self.context, names, left, right)
             tests = [self._equate(a, c) for a, c in pairs]
             if pairs and self.context.found_names is not None:

@@ -23,15 +23,12 @@ from aurora_mysql.sql.bound_tree.groups import Block, GroupKey
 from aurora_mysql.sql.bound_tree.relations import DeterminedOutputs, RelationColumn
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
-from aurora_mysql.sql.parse.meta_keys import MetaKey
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type
 from aurora_mysql.sql.type_rules.types import SqlType
 
-#: A key in a SELECT's meta: it was made from a query that has passed the checks of ONLY_FULL_GROUP_BY.
-GROUPING_CHECKED = MetaKey[bool]("grouping_checked")
 #: Type kinds in ascending order of grouping cost.
 _KINDS_BY_COST = ("int", "uint", "bool", "date", "decimal")
 
@@ -47,12 +44,12 @@ def only_full_group_by(plan_ctx: PlanContext) -> bool:
 def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs:
     """Set `scope.group` if the query has GROUP BY or aggregates. Return the dependences among its select items."""
     context = binder.context
-    windows = node.args.get("windows") or ()
-    uses_windows = windows and any(map(contains_window, filter(None, (*node.expressions, node.args.get("order")))))
-    parts = (*node.expressions, node.args.get("having"), *(windows if uses_windows else ()))
+    items, windows = node.expressions, node.args.get("windows") or ()
+    uses_windows = windows and any(map(contains_window, filter(None, (*items, node.args.get("order")))))
+    parts = filter(None, (*items, node.args.get("having"), *(windows if uses_windows else ())))
     if node.args.get("group") is not None:
         scope.group = _bind_group_by(binder, node, scope)
-    elif any(part is not None and _has_own_aggregate(context, part, scope) for part in parts):
+    elif any(_has_own_aggregate(context, part, scope) for part in filter(contains_aggregate, parts)):
         scope.group = Grouping(implicit=True)
     elif (order := node.args.get("order")) is not None:
         numbers = (at for at, key in enumerate(order.expressions, 1) if _has_own_aggregate(context, key, scope))
@@ -62,7 +59,7 @@ def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedO
                 context.warn_extension(mysql_error(ER.AGGREGATE_ORDER_NON_AGG_QUERY, number))
     dependences = context.plan_ctx.track_temporary(Dependences(node, scope))
     if (group := scope.group) is not None:
-        group.strict = only_full_group_by(context.plan_ctx) and not GROUPING_CHECKED.get(node)
+        group.strict = only_full_group_by(context.plan_ctx)
         context.has_null_rows |= group.implicit or group.rollup
         if not group.rollup:  # As in MySQL, WITH ROLLUP determines no columns.
             group.dependent_columns = cache(partial(dependences.closure, group.columns))
@@ -83,9 +80,8 @@ def _has_own_aggregate(context: BindContext, node: exp.Expression, scope: Scope)
 def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
     """Bind the GROUP BY clause of `node`. Raises 1056, 1054, 1111."""
     context, clause = binder.context, node.args["group"]
-    for part in ("cube", "grouping_sets", "totals", "all"):
-        if clause.args.get(part):
-            raise mysql_error(ER.PARSE_ERROR, part, 1)
+    if part := next(filter(clause.args.get, ("cube", "grouping_sets", "totals", "all")), None):
+        raise mysql_error(ER.PARSE_ERROR, part, 1)
     group = Grouping(rollup=bool(clause.args.get("rollup")))
     scope.clause = "group statement"
     named: set[str | None] = {None}
@@ -129,8 +125,7 @@ def _resolve_item(context: BindContext, item: exp.Expression, scope: Scope) -> e
     if position is not None:
         return _get_select_item(scope, position)
     if isinstance(item, exp.Column) and not item.table and scope.find(item.name, "", "") is None:
-        name = item.name.lower()
-        return next((one for one, alias, _ in scope.entries if one is not None and alias.lower() == name), item)
+        return scope.find_entry(item.name) or item
     return item
 
 

@@ -6,6 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.output import check_column_names
@@ -17,9 +18,9 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
-_STRING_TYPES = {"VARCHAR": "varchar", "CHAR": "char", "NCHAR": "char", "NVARCHAR": "varchar", "TEXT": "text"}
-_STRING_TYPES |= {"MEDIUMTEXT": "mediumtext", "LONGTEXT": "longtext", "TINYTEXT": "tinytext"}
-_INTEGERS = {"TINYINT": "tinyint", "SMALLINT": "smallint", "MEDIUMINT": "mediumint", "INT": "int", "BIGINT": "bigint"}
+_STRING_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
+_UNSIZED_TYPES = {"double": types.DOUBLE, "float": types.DOUBLE, "json": types.JSON, "date": types.DATE}
+_SYNONYMS = {"nchar": "char", "nvarchar": "varchar", "timestamp": "datetime", "timestamptz": "datetime"}
 
 
 def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scope) -> JsonTable:
@@ -61,9 +62,7 @@ def _columns(
             items.append({"name": name, "kind": "ordinality"})
             out.append((name, SqlType("int")))
             continue
-        t, item = _type(column.args["kind"])
-        if t.kind == "string":
-            t = _declare_string(column, _read_length(column.args["kind"]), settings.collation_connection)
+        t, item = _describe_type(column, settings)
         item |= {"name": name, "path": path.name}
         if t.temporal and settings.zone_name != "UTC":
             item["time_zone"] = settings.zone_name
@@ -78,58 +77,47 @@ def _columns(
     return items
 
 
-def _read_length(kind: exp.DataType) -> int:
-    return int(kind.expressions[0].name) if kind.expressions else 0
-
-
-def _declare_string(column: exp.Expression, length: int, connection: str) -> SqlType:
-    name, own = _STRING_TYPES[column.args["kind"].this.value], _collation(column)
+def _declare_string(column: exp.Expression, name: str, length: int, connection: str) -> SqlType:
+    """Return the type of a string column. Raises 1115 or 1273 for an unknown character set or collation."""
+    own = None
+    if column.args.get("collation"):
+        own = get_collation(column.args["collation"]).name
+    elif column.args.get("charset"):
+        own = get_charset(column.args["charset"]).default_collation
     collation = own or connection
     declared = ColumnType(name, length, charset=collation.partition("_")[0], collation=collation)
     return SqlType("string", collation=own, declared=declared if length and name.endswith("char") else None)
 
 
-def _collation(column: exp.Expression) -> str | None:
-    """Return the column's collation, or None for the connection's. Raises 1115, 1273."""
-    if column.args.get("collation"):
-        return get_collation(column.args["collation"]).name
-    return get_charset(column.args["charset"]).default_collation if column.args.get("charset") else None
-
-
-def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, object]]:
-    name = kind.this.value if isinstance(kind.this, exp.DataType.Type) else str(kind.this)
-    arguments = [int(p.name) for p in kind.expressions]
-    unsigned = name.startswith("U") and name[1:] in _INTEGERS
-    base = name[1:] if unsigned else name
-    if base in _INTEGERS:
-        declared = ColumnType(_INTEGERS[base], unsigned=unsigned)
-        low, high = INTEGER_RANGES[declared.name, unsigned]
+def _describe_type(column: exp.Expression, settings: SessionSettings) -> tuple[SqlType, dict[str, object]]:
+    """Return the type of a column, and the part of its specification that describes this type."""
+    kind = column.args["kind"]
+    written = kind.this.value if isinstance(kind.this, exp.DataType.Type) else str(kind.this)
+    name = _SYNONYMS.get(written.lower(), written.lower())
+    sizes = [int(size.name) for size in kind.expressions]
+    size = sizes[0] if sizes else {"decimal": 10, "binary": 1}.get(name, 0)
+    if name.removeprefix("u") in INTEGER_BITS:
+        declared = ColumnType(name.removeprefix("u"), unsigned=name.startswith("u"))
+        low, high = INTEGER_RANGES[declared.name, declared.unsigned]
         t = types.from_column_type(declared)
         return t, {"kind": t.kind, "low": low, "high": high}
-    if base == "BOOLEAN":
-        return SqlType("int"), {"kind": "int", "low": -128, "high": 127}
-    if base == "DECIMAL":
-        precision = arguments[0] if arguments else 10
-        scale = arguments[1] if len(arguments) > 1 else 0
-        if precision > types.MAX_DIGITS:
+    if name == "boolean":
+        return types.INT, {"kind": "int", "low": -128, "high": 127}
+    if name == "decimal":
+        scale = sizes[1] if len(sizes) > 1 else 0
+        if size > types.MAX_DIGITS:
             raise unsupported(f"DECIMAL with more than {types.MAX_DIGITS} digits")
-        return SqlType("decimal", precision, scale), {"kind": "decimal", "length": precision, "scale": scale}
-    if base in ("DOUBLE", "FLOAT"):
-        return types.DOUBLE, {"kind": "double"}
-    if base in _STRING_TYPES:
-        return SqlType("string"), {"kind": "string", "length": _read_length(kind)}
-    if base.endswith(("BINARY", "BLOB")):
-        length = (arguments[0] if arguments else int(base == "BINARY")) if base.endswith("BINARY") else 0
-        if length > (limit := 255 if base == "BINARY" else 65_535):
+        return SqlType("decimal", size, scale), {"kind": "decimal", "length": size, "scale": scale}
+    if name in _STRING_TYPES:
+        return _declare_string(column, name, size, settings.collation_connection), {"kind": "string", "length": size}
+    if name.endswith(("binary", "blob")):
+        length = size if name.endswith("binary") else 0
+        if length > (limit := 255 if name == "binary" else 65_535):
             raise mysql_error(ER.TOO_BIG_FIELDLENGTH, "", limit)
-        t = types.from_column_type(ColumnType(base.lower(), length or None))
-        return t, {"kind": "binary" if base == "BINARY" else "varbinary", "length": length}
-    if base == "JSON":
-        return types.JSON, {"kind": "json"}
-    if base == "DATE":
-        return types.DATE, {"kind": "date"}
-    if base in ("DATETIME", "TIMESTAMP", "TIMESTAMPTZ"):
-        return types.datetime(arguments[0] if arguments else 0), {"kind": "datetime"}
-    if base == "TIME":
-        return types.time(arguments[0] if arguments else 0), {"kind": "time"}
-    raise unsupported(f"JSON_TABLE column of type {base}")
+        t = types.from_column_type(ColumnType(name, length or None))
+        return t, {"kind": "binary" if name == "binary" else "varbinary", "length": length}
+    if name in ("datetime", "time"):
+        return (types.time if name == "time" else types.datetime)(size), {"kind": name}
+    if name not in _UNSIZED_TYPES:
+        raise unsupported(f"JSON_TABLE column of type {written}")
+    return _UNSIZED_TYPES[name], {"kind": _UNSIZED_TYPES[name].kind}

@@ -110,7 +110,7 @@ def _try_bind_from_items(
 
     relation = plan_ctx.track_temporary(Relation("", "", columns, source=Source("")))
     try:
-        e = binder.bind(node.transform(refer_to_item), Scope(database=plan_ctx.database, relations=[relation]))
+        e = binder.bind(node.transform(refer_to_item), Scope(relations=[relation]))
     except MySQLError as error:
         if error.errno not in (ER.BAD_FIELD_ERROR, ER.INVALID_GROUP_FUNC_USE):
             raise
@@ -161,19 +161,16 @@ def apply_order_and_limit(queries: QueryBinder, query: Query, node: exp.Expressi
         return query
     table = make_derived_table(query, "", [column.name for column in query.columns])
     relation = context.plan_ctx.track_temporary(table.relation)
-    scope = Scope(parent=parent, database=queries.database, relations=[relation], clause="order clause")
+    scope = Scope(parent=parent, relations=[relation], clause="order clause")
     items = [(bind_column(context, c), c.name) for c in table.columns]
-    for column in order.find_all(exp.Column) if order and isinstance(node, exp.SetOperation) else ():
+    is_set_operation = isinstance(node, exp.SetOperation)
+    for column in order.find_all(exp.Column) if order and is_set_operation else ():
         if column.table and column.find_ancestor(exp.Query) is node and parent is None:
             raise mysql_error(ER.TABLENAME_NOT_ALLOWED_HERE, column.table, "global ORDER clause")
     for number, key in enumerate(order.expressions if order else (), 1):
         if contains_aggregate(key) or contains_window(key):
-            error = mysql_error(
-                ER.AGGREGATE_ORDER_FOR_UNION
-                if isinstance(node, exp.SetOperation)
-                else ER.AGGREGATE_ORDER_NON_AGG_QUERY,
-                number,
-            )
+            errno = ER.AGGREGATE_ORDER_FOR_UNION if is_set_operation else ER.AGGREGATE_ORDER_NON_AGG_QUERY
+            error = mysql_error(errno, number)
             if contains_aggregate(key) and find_owner(context, key.this, scope) is scope:
                 raise error
             context.warn_extension(error)

@@ -6,13 +6,13 @@ from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
-from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
+from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.functions.lifted_bytes import LIFTED_BYTES
-from aurora_mysql.sql.bind.grouped_values import check_grouping
+from aurora_mysql.sql.bind.grouped_values import read_in_scope
 from aurora_mysql.sql.bind.metadata import set_origin
 from aurora_mysql.sql.bind.output import EXACT, MERGED, NAMELESS, describe_item
 from aurora_mysql.sql.bind.protocols import QueryBinder
-from aurora_mysql.sql.bind.scope import Entry, Scope, record_column_read
+from aurora_mysql.sql.bind.scope import Entry, Scope, record_column_read, split_name
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.context.required_privileges import STARRED
@@ -33,7 +33,9 @@ def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[E
             if not scope.relations:
                 raise mysql_error(ER.NO_TABLES_USED)
             entries += [(None, c.name, c) for c in scope.star]
-        elif isinstance(item, exp.Column) and isinstance(item.this, exp.Star):
+        elif isinstance(item, exp.Column) and not isinstance(item.args["this"], exp.Star):
+            entries.append((item, split_name(item)[0][:MAX_COLUMN_NAME_LENGTH], None))
+        elif isinstance(item, exp.Column):
             table, db = item.table, item.db
             owners = [r for r in scope.relations if r.alias.lower() == table.lower() and (not db or r.database == db)]
             if not owners:
@@ -45,7 +47,7 @@ def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[E
             entries.append((item.this, alias, None))
         else:
             entries.append((item, _name_item(queries, node, position, len(entries)), None))
-    if node.expressions and not entries and node.parent_select is None:
+    if not entries and node.parent_select is None:
         raise mysql_error(ER.TABLE_MUST_HAVE_A_VISIBLE_COLUMN)  # the protocol has no result without columns
     if (found := queries.context.found_names) is not None:
         found.entries[id(node)], found.scopes[id(node)] = entries, scope
@@ -89,30 +91,24 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
     has_window = any(map(contains_window, node.expressions))
     is_stored = context.plan_ctx.stores_values and node is queries.top
     is_exact = bool(MERGED.get(node) or EXACT.get(node)) or is_stored
+    is_nameless = NAMELESS.get(node)
     repeated = {} if scope.group is None else scope.group.repeated
     for number, (item, name, column) in enumerate(scope.entries, 1):
         scope.item_number = number
         if item is None:
             assert column is not None
-            if not NAMELESS.get(node):
+            if not is_nameless:
                 record_column_read(context.plan_ctx, column.relation, column.name, STARRED, clause=scope.clause)
-            e = bind_column(context, column)
-            scope.has_ungrouped_reads |= scope.group is None
-            e = read_branch_text(e, column) if scope.group is None else check_grouping(e, scope)
-            e = repeated.get(number - 1, e)
+            e = repeated.get(number - 1, read_in_scope(bind_column(context, column), scope))
             out = describe_item(name, e, merged=is_exact)
         else:
-            e, is_column = queries.binder.bind(item, scope), isinstance(item, exp.Column)
-            e = repeated.get(number - 1, e)
-            origin = e.origin.relation if is_column and e.origin is not None else None
-            if (
-                origin is not None
-                and origin.database == "information_schema"
-                and not isinstance(item.parent, exp.Alias)
-            ):
+            e = repeated.get(number - 1, queries.binder.bind(item, scope))
+            is_column = isinstance(item, exp.Column)
+            table = e.origin.relation if is_column and e.origin is not None else None
+            if table is not None and table.database == "information_schema" and not isinstance(item.parent, exp.Alias):
                 # Its columns keep their own spelling, as views do.
                 name = e.name
-            out = describe_item(name, e, merged=is_exact or EXACT.is_on(item))
+            out = describe_item(name, e, merged=is_exact or (e.type.hides_digits and EXACT.is_on(item)))
             out.computed = e.origin is None and not is_column
             out.drops_enum_index = out.computed and not is_member(item)
             earlier = scope.items.get(name.lower())

@@ -26,16 +26,13 @@ from aurora_mysql.sql.type_rules.collations import (
     is_binary_operation,
     is_implicit_binary,
 )
-from aurora_mysql.sql.type_rules.json_arguments import list_refusals
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Binds the call of a `special` function from its syntax tree, usually by way of `make_call`.
-#: Checks a call and completes its type, facts or keywords. It may instead return a finished node that replaces it.
-BindRule = Callable[[Binder, FunctionCall], Expr | None]
-
 binds_syntax = Rules[SyntaxRule]()
-binds_call = Rules[BindRule]()
+#: Checks a call and completes its type, facts or keywords. It may instead return a finished node that replaces it.
+binds_call = Rules[Callable[[Binder, FunctionCall], Expr | None]]()
 
 
 def bind_function(binder: Binder, function: Function, node: exp.Expression, scope: Scope) -> Expr:
@@ -72,8 +69,7 @@ def bind_call(binder: Binder, function: Function, args: Sequence[Expr], name: st
     if function.compares is not None:
         check_mix(context.settings, operands[function.compares], name)
     if function.documents is not None:
-        for error in list_refusals(e.operation, [arg.type for arg in args[function.documents]]):
-            context.warn_extension(error)
+        _check_documents(context, e.operation, args[function.documents])
     if (pins := function.pins) is not None:
         for arg in args[pins] if isinstance(pins, slice) else pins(args):
             context.pin(arg)
@@ -113,10 +109,8 @@ def _check_arity(function: Function, count: int, name: str) -> None:
     if not function.accepts(count):
         if function.is_keyword is True or name.lower() in (function.is_keyword or ()):
             raise mysql_error(ER.PARSE_ERROR, ")", 1)
-        raise mysql_error(
-            ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT,
-            name.lower() if function.min_args <= count <= function.max_args else name.upper(),
-        )
+        shown = name.lower() if function.min_args <= count <= function.max_args else name.upper()
+        raise mysql_error(ER.WRONG_PARAMCOUNT_TO_NATIVE_FCT, shown)
 
 
 def _mark_bytewise(function: Function, e: FunctionCall) -> bool:
@@ -126,3 +120,13 @@ def _mark_bytewise(function: Function, e: FunctionCall) -> bool:
         if e.type.textual:
             e.type, e.is_implicit = types.BINARY, any(map(is_implicit_binary, operands))
     return e.is_bytewise
+
+
+def _check_documents(context: BindContext, function: str, documents: Sequence[Expr]) -> None:
+    """Warn about each argument of a JSON function that MySQL refuses, because it is neither JSON nor text."""
+    errno = ER.INCORRECT_TYPE if function.endswith("quote") else ER.INVALID_TYPE_FOR_JSON
+    for position, e in enumerate(documents, 1):
+        if e.type.kind == "binary":
+            context.warn_extension(mysql_error(ER.INVALID_JSON_CHARSET, "binary"))
+        elif e.type.kind not in ("string", "json", "null"):
+            context.warn_extension(mysql_error(errno, position, function))

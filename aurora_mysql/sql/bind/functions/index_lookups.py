@@ -8,9 +8,7 @@ from functools import lru_cache
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Index, Table
-from aurora_mysql.catalog.values.multi_valued import (
-    is_multi_valued,
-)
+from aurora_mysql.catalog.values.multi_valued import is_multi_valued
 from aurora_mysql.core.programs.searches import Terms
 from aurora_mysql.engine.inverted_indexes import find_surface
 from aurora_mysql.sql.bind.protocols import Binder
@@ -19,7 +17,6 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall, IndexLookup
 from aurora_mysql.sql.bound_tree.conversions import make_bytes, make_json, make_text
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.index_searches import BOX_RELATIONS, SearchedElements
-from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
@@ -43,7 +40,7 @@ def list_lookups(binder: Binder, e: FunctionCall, nodes: Sequence[exp.Expression
             lookups.append(IndexLookup(subject, index, terms, elements))
     if BOX_RELATIONS.fullmatch(e.operation):
         for column, other in zip(e.args, reversed(e.args), strict=True):
-            if isinstance(column.origin, RelationColumn) and (stored := column.origin.find_stored()):
+            if column.origin is not None and (stored := column.origin.find_stored()):
                 lookups += (IndexLookup(column, *one, make_bytes(other)) for one in _find_spatial_indexes(*stored))
     return lookups
 
@@ -53,7 +50,7 @@ def _find_array_indexes(binder: Binder, node: exp.Expression, scope: Scope) -> I
     if scope.clause not in ("where clause", "on clause") or node.find(exp.Query):
         return
     found = {id(one): binder.bind(one, scope) for one in node.find_all(exp.Column)}
-    origins = {key: e.origin for key, e in found.items() if isinstance(e.origin, RelationColumn)}
+    origins = {key: e.origin for key, e in found.items() if e.origin is not None}
     stored = {key: one for key, origin in origins.items() if (one := origin.find_stored())}
     if not stored or len({id(origin.relation) for origin in origins.values()}) > 1:
         return

@@ -38,9 +38,8 @@ def _pin_operands(context: BindContext, value: Expr, amount: Expr, unit: str) ->
         limit = MAX_YEARS * PER_YEAR[unit]
         count = max(-limit, min(int(context.pin(amount)), limit))
     is_date = value.is_literal and unit in DATE_UNITS and SAFE_DATE.fullmatch(str(value.value))
-    if is_date and (
-        count is not None or derive_number_type(amount).integral or amount.type.kind in ("double", "float")
-    ):
+    is_plain_amount = derive_number_type(amount).integral or amount.type.kind in ("double", "float")
+    if is_date and (count is not None or is_plain_amount):
         context.pin(value)
     return count
 
@@ -51,9 +50,8 @@ def bind_interval(binder: Binder, value: exp.Expression, interval: exp.Interval,
     if isinstance(amount, exp.Literal) and amount.is_string and not PARAM.is_on(amount):
         # The parser turns a number that is written in place, even a negative one, into a string.
         is_number = re.fullmatch(r"-?\d+(\.\d+)?(E[-+]?\d+)?", amount.this, re.ASCII) is not None
-        amount = exp.Literal(
-            this=format(Decimal(amount.this), "f") if is_number else amount.this, is_string=not is_number
-        )
+        text = format(Decimal(amount.this), "f") if is_number else amount.this
+        amount = exp.Literal(this=text, is_string=not is_number)
     if isinstance(amount, exp.Literal) and not amount.is_string and amount.this.startswith("-"):
         amount = exp.Neg(this=exp.Literal.number(amount.this[1:]))
     count = binder.bind(amount.this if isinstance(amount, exp.Paren) else amount, scope)

@@ -33,7 +33,7 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
     owner = find_owner(binder.context, node, scope)
     if not scope.aggregates_allowed and scope.clause != "group statement" and not node.find(exp.Column):
         # COUNT(*) in a subquery's condition counts the rows of the nearest query that can have an aggregate there.
-        while not owner.aggregates_allowed and not owner.barrier and owner.parent is not None:
+        while not owner.aggregates_allowed and owner.parent is not None:
             owner = owner.parent
     is_outer = owner is not scope and owner.accepts_aggregate
     if is_outer:
@@ -80,9 +80,8 @@ def _reads_only_outer_values(e: BoundAggregate, scope: Scope) -> bool:
 def check_no_window(node: exp.Expression) -> None:
     """Raise 3593 if the arguments of a call have a window function."""
     if contains_window(node):
-        raise mysql_error(
-            ER.WINDOW_INVALID_WINDOW_FUNC_USE, next(call_name(window.this) for window in node.find_all(exp.Window))
-        )
+        window = next(node.find_all(exp.Window))
+        raise mysql_error(ER.WINDOW_INVALID_WINDOW_FUNC_USE, call_name(window.this))
 
 
 def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope) -> Expr:
@@ -106,11 +105,9 @@ def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
         named = [normalize_names(item, replace(scope, alias_first=False)) for item in candidates]
         matches = next((item for item in named if item in grouped), None)
         if matches is None:
-            raise (
-                mysql_error(ER.WRONG_ARGUMENTS, "GROUPING function")
-                if argument.is_int
-                else mysql_error(ER.FIELD_IN_GROUPING_NOT_GROUP_BY, position)
-            )
+            if argument.is_int:
+                raise mysql_error(ER.WRONG_ARGUMENTS, "GROUPING function")
+            raise mysql_error(ER.FIELD_IN_GROUPING_NOT_GROUP_BY, position)
         # An alias may name a key that repeats an earlier one.
         aliased = None if named[0] in grouped else candidates[1]
         own = (key for at, key in scope.group.repeated.items() if aliased and scope.entries[at][0] is aliased)

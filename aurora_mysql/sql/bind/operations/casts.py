@@ -13,7 +13,7 @@ from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly, check_integer_range, prepare_number
 from aurora_mysql.sql.bind.operations.instants import bind_instant
 from aurora_mysql.sql.bind.operations.literals import bind_typed_literal
-from aurora_mysql.sql.bind.operations.program_variables import bind_program_variable
+from aurora_mysql.sql.bind.operations.variables import bind_program_variable
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
@@ -101,13 +101,8 @@ def _bind_collate(binder: Binder, node: exp.Collate, scope: Scope) -> Expr:
             raise mysql_error(ER.COLLATION_CHARSET_MISMATCH, collation.name, charset)
         binder.context.warn_extension(mysql_error(ER.COLLATION_CHARSET_MISMATCH, collation.name, charset))
     binder.context.may_mix_strings = True
-    return Expr(
-        derive_collated_type(e, collation.name),
-        (e,),
-        operation="collate",
-        explicit=True,
-        keeps_value=e.type.kind == "string",
-    )
+    t = derive_collated_type(e, collation.name)
+    return Expr(t, (e,), operation="collate", explicit=True, keeps_value=e.type.kind == "string")
 
 
 def bind_column_coercion(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:

@@ -76,6 +76,8 @@ def prepare_operand(binder: Binder, e: Expr) -> Expr:
 
 def prepare_pair(binder: Binder, a: Expr, c: Expr) -> tuple[Expr, Expr]:
     """Return the sides of a comparison. A YEAR is compared with a constant date's year, or else as YYYY-00-00."""
+    if not (a.type.is_year or c.type.is_year or {a.type.kind, c.type.kind} & {"bit", *_DATES}):
+        return a, c
     a, c = _read_as_date(binder, a, c), _read_as_date(binder, c, a)
     a, c = read_as_bits(a, c), read_as_bits(c, a)
     if c.type.is_year and not a.type.is_year:
@@ -96,10 +98,9 @@ def read_as_bits(e: Expr, other: Expr) -> Expr:
 
 def _read_as_date(binder: Binder, e: Expr, column: Expr) -> Expr:
     """Convert a literal with a point or an exponent that is compared with a column of dates, if it is a valid one."""
-    is_fraction = isinstance(e, BoundLiteral) and e.type.kind in ("decimal", "double") and e.written is not None
-    if not is_fraction or column.origin is None or column.type.kind not in _DATES:
+    is_date = column.origin is not None and column.type.kind in _DATES
+    if not (is_date and isinstance(e, BoundLiteral) and e.type.kind in ("decimal", "double")) or e.written is None:
         return e
-    assert isinstance(e, BoundLiteral)
     if isinstance(e, Parameter | RepeatedParameter):
         binder.context.plan_ctx.pinned_params.add(e.index)
     return e if number_to_datetime(float(e.written), 0) is None else cast_implicitly(e, types.datetime(6))

@@ -31,15 +31,13 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
         escapes.append(given := binder.bind(node.expression, scope))
         if any(isinstance(part, exp.Column) for part in node.expression.walk(prune=lambda n: isinstance(n, exp.Query))):
             raise mysql_error(ER.WRONG_ARGUMENTS, "ESCAPE")
-        escape = (
-            str(context.pin(given) or "") if given.is_literal and given.type.kind not in ("binary", "null") else None
-        )
+        is_known = given.is_literal and given.type.kind not in ("binary", "null")
+        escape = str(context.pin(given) or "") if is_known else None
         if len(escape or "") > 1:
             context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, "ESCAPE"))
         node = node.this
-    subject, pattern = adopt_character_set(
-        make_searched(binder.bind(node.this, scope)), binder.bind(node.expression, scope)
-    )
+    subject = make_searched(binder.bind(node.this, scope))
+    subject, pattern = adopt_character_set(subject, binder.bind(node.expression, scope))
     check_mix(context.settings, [subject, pattern], "like")
     collation = collation_of(subject, pattern) or context.settings.collation_connection
     if "binary" in (subject.type.kind, pattern.type.kind):

@@ -90,8 +90,7 @@ def _bind_division(binder: Binder, node: exp.Div, scope: Scope) -> Expr:
 
 @binds(exp.IntDiv)
 def _bind_integer_division(binder: Binder, node: exp.IntDiv, scope: Scope) -> Expr:
-    args = _bind_sides(binder, node, scope)
-    return _bind_numbers(binder, "intdiv", args, derive_integer_quotient_type)
+    return _bind_numbers(binder, "intdiv", _bind_sides(binder, node, scope), derive_integer_quotient_type)
 
 
 @binds(exp.Mod)
@@ -132,8 +131,8 @@ def _bind_connective(binder: Binder, node: exp.Expression, scope: Scope) -> Expr
     # Long chains come as deep left-leaning trees: walk them without recursion.
     parts, first = [], node
     while type(first) is type(node):
-        parts.append(first.expression)
-        first = first.this
+        parts.append(first.args["expression"])
+        first = first.args["this"]
     args = [make_condition(binder.bind(part, scope)) for part in (first, *reversed(parts))]
     connective = And if node.key == "and" else Or
     return connective(types.BOOL, args, operation=node.key, is_in_join=scope.clause == "on clause")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
@@ -21,6 +20,7 @@ from aurora_mysql.sql.bound_tree.calls import BoundStoredCall
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite
 from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import Tables
 from aurora_mysql.sql.plan.dependencies import Dependencies
@@ -31,10 +31,6 @@ from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
 from aurora_mysql.sql.routines.usage import changes_state, is_pure
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.types import SqlType
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.services import InstanceServices
 
 _CONDITIONS = ("where clause", "on clause", "having clause")
 
@@ -49,20 +45,18 @@ class StoredCall:
     #: Evaluate it for every row, even for arguments seen before.
     per_row: bool
     #: For each argument, whether it is a date or datetime.
-    date_arguments: tuple[bool, ...] = ()
-
-    def values(self, arguments: Sequence[Value]) -> list[Value]:
-        """Convert arguments to values. DuckDB returns a date outside Python's range as a string."""
-        return [
-            decode_zero_date(value) if is_date and isinstance(value, str) else value
-            for value, is_date in zip(arguments, self.date_arguments, strict=True)
-        ]
+    date_arguments: tuple[bool, ...]
 
     async def evaluate(
         self, arguments: Sequence[Value], services: InstanceServices, ctx: SessionContext, tx: Transaction, busy: Tables
     ) -> Value:
         """Run the function, which may not write the tables `busy`. Raises the function's MySQLError."""
-        return await evaluate(self.routine, self.text, self.values(arguments), services, ctx, tx, busy)
+        # DuckDB returns a date outside Python's range as a string.
+        values = [
+            decode_zero_date(value) if is_date and isinstance(value, str) else value
+            for value, is_date in zip(arguments, self.date_arguments, strict=True)
+        ]
+        return await evaluate(self.routine, self.text, values, services, ctx, tx, busy)
 
 
 def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, database: str = "") -> Expr:
@@ -83,9 +77,9 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     if routine is None:
         raise missing_routine_error("FUNCTION", database, name)
     require_definer_execute(plan_ctx.needs, routine)
-    full_name = f"{database}.{routine.name}"
     program = routine_program(routine)
     if len(nodes) != len(program.parameters):
+        full_name = f"{database}.{routine.name}"
         raise mysql_error(ER.SP_WRONG_NO_OF_ARGS, "FUNCTION", full_name, len(program.parameters), len(nodes))
     given = [binder.bind(node, scope) for node in nodes]
     kinds = [types.from_column_type(parameter.type).kind for parameter in program.parameters]
@@ -93,27 +87,20 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     # In a condition, a deterministic call with constant arguments is evaluated once.
     once = routine.deterministic and scope.clause in _CONDITIONS and not Dependencies().find_all(given)
     documents = tuple(e.type.kind == "json" for e in arguments)
-    site = FunctionSite(
-        routine,
-        documents,
-        context.tables,
-        is_pure(routine, plan_ctx.catalog),
-        plan_ctx.services,
-        changes_state(routine, plan_ctx.catalog),
-    )
+    has_no_effects = is_pure(routine, plan_ctx.catalog)
+    has_writes = changes_state(routine, plan_ctx.catalog)
+    site = FunctionSite(routine, documents, context.tables, has_no_effects, plan_ctx.services, has_writes)
     per_row = not site.is_pure and not once
     source_text = _name_result(called)
     date_arguments = tuple(e.type.kind in ("date", "datetime") for e in arguments)
-    call = StoredCall(routine, source_text, per_row, date_arguments)
-    context.stored_calls.append(call)
+    context.stored_calls.append(StoredCall(routine, source_text, per_row, date_arguments))
     assert program.returns is not None
     t = types.from_column_type(program.returns.type)
-    if t.kind == "string" and t.collation is None:
-        t = SqlType("string", collation=routine.creation.database_collation, declared=t.declared)
     if t.kind == "string":
         # Like a literal, the result gives way to a column's collation.
-        is_default = t.collation == plan_ctx.settings.collation_connection
-        t = replace(t, collation=None) if is_default else replace(t, coercible=True)
+        collation = t.collation or routine.creation.database_collation
+        is_default = collation == plan_ctx.settings.collation_connection
+        t = replace(t, collation=None if is_default else collation, coercible=not is_default)
     is_stateful = binder.state is not None and STATEFUL_CALL.is_on(called) and not once
     number = len(context.stored_calls) - 1
     e = BoundStoredCall(t, arguments, operation="stored_call", number=number, site=site, result_name=source_text)

@@ -109,15 +109,12 @@ def compare_with_query(
     scope: Scope,
 ) -> Expr:
     """Bind the comparison of `left` with the rows of a query."""
-    has_limit = node.args.get("limit") is not None
     if operation != "with_row":
-        if has_limit and isinstance(node, exp.Select | exp.SetOperation):
+        if node.args.get("limit") is not None and isinstance(node, exp.Select | exp.SetOperation):
             raise unsupported("LIMIT & IN/ALL/ANY/SOME subquery")
         mark_merged(node)
-    may_be_row = len(left) == 1 and isinstance(unwrap(left[0]), exp.Query)
-    may_be_row = may_be_row and (
-        operation == "with_row" or (operator == "<>" if operation == "all" else operator == "=")
-    )
+    accepts_row = operation == "with_row" or operator == ("<>" if operation == "all" else "=")
+    may_be_row = accepts_row and len(left) == 1 and isinstance(unwrap(left[0]), exp.Query)
     query = _bind_query(binder, node, scope, None if may_be_row else len(left))
     if (width := len(query.columns)) > len(left):
         args = [_bind_row_item(binder, unwrap(left[0]), scope, position, width) for position in range(width)]
@@ -126,9 +123,8 @@ def compare_with_query(
     context = binder.context
     for arg, column in zip(args, query.columns, strict=True):
         check_comparison(context, operator, arg, Operand(column.type, explicit=column.is_explicit and not arg.explicit))
-    compare_row = partial(
-        _compare_with_row, context, args, query, _NEGATED[operator] if operation == "all" else operator
-    )
+    searched_operator = _NEGATED[operator] if operation == "all" else operator
+    compare_row = partial(_compare_with_row, context, args, query, searched_operator)
     source, test = compare_row()
     make = partial(QueryComparison, types.BOOL, args, query=query, test=test, source=source)
     if context.written_value and binder.state is not None and isinstance(query, SeparateQuery) and width == len(left):
@@ -139,7 +135,7 @@ def compare_with_query(
         return make(operation=operation, operator=operator, searches=searches)
     searches = [Select(sources=source, where=(test,))]
     plain = test if isinstance(test, Comparison) and test.args[0] is args[0] else None
-    if not (isinstance(query, Select) and _are_never_null([*args, *query.items], context)):
+    if context.has_null_rows or not (isinstance(query, Select) and all(map(_is_never_null, (*args, *query.items)))):
         rows, unknown = compare_row()
         searches.append(Select(sources=rows, where=(is_null(unknown),)))
         if plain is not None:
@@ -186,16 +182,12 @@ def _compare_with_row(
     return source, make_comparer(context).compare_rows(operator, pairs)
 
 
-def _are_never_null(values: Sequence[Expr], context: BindContext) -> bool:
-    return not context.has_null_rows and all(
-        isinstance(one, Parameter)
-        or (
-            isinstance(one, ColumnRef)
-            and isinstance(one.source, TableSource)
-            and not one.source.table.columns[one.position].nullable
-        )
-        for one in map(strip_labels, values)
-    )
+def _is_never_null(e: Expr) -> bool:
+    """Return True for a parameter or a NOT NULL column, which an outer join or a total may still make NULL."""
+    e = strip_labels(e)
+    if isinstance(e, ColumnRef) and isinstance(e.source, TableSource):
+        return not e.source.table.columns[e.position].nullable
+    return isinstance(e, Parameter)
 
 
 def _is_conditional(node: exp.Expression) -> bool:

@@ -1,4 +1,4 @@
-"""Binds user variables, system variables, and other values that come from outside a query."""
+"""Binds user, system and program variables, and other values that come from outside a query."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
@@ -19,19 +21,24 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, STATEFUL_READ
 from aurora_mysql.sql.bound_tree.calls import ChangingNumber, PythonCall, RoundedVariable, SessionValue
-from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, SuppliedValue
+from aurora_mysql.sql.bound_tree.conversions import needs_cast
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Constant, Expr, SuppliedValue
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.functions.column_coercion import find_variable
 from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.numbers import wide
+from aurora_mysql.sql.type_rules.program_variables import derive_variable_type
 from aurora_mysql.sql.type_rules.result_coercion import format_temporal
+from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
+from aurora_mysql.sql.udf.temporal_text import read_moment
 
 #: The digits before the point of a DECIMAL user variable whose value is not known yet.
 _VARIABLE_DIGITS = 20
@@ -92,7 +99,7 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> Expr:
             return replace(bind_constant(types.NULL, None), operation=operation)
         if isinstance(value, CollatedText) and value_type(value).byte_codec and not _stands_alone(node):
             value = str(value)  # as utf8mb4, it combines with any text without a loss
-        fixed = _bind_variable(node.key, value, lambda ctx, tx: _read_unchanged(ctx, name))
+        fixed = _bind_variable(node.key, value, lambda ctx, tx: drop_collation(ctx.user_variables.get(name)))
         if name in plan_ctx.typed_variables and isinstance(fixed, SessionValue):
             fixed.typed_variable = name
         return fixed
@@ -119,12 +126,7 @@ def _bind_outer_value(_: Binder, node: exp.Placeholder, __: Scope) -> Expr:
     """Bind a value from the row of a stateful statement, in a subquery that runs by itself."""
     if not OUTER_VALUE.is_on(node):
         raise unsupported(node.sql(dialect="mysql")[:64])
-    e: SuppliedValue = OUTER_VALUE.read(node)
-    return replace(e)
-
-
-def _read_unchanged(ctx: SessionContext, name: str) -> Value:
-    return drop_collation(ctx.user_variables.get(name))
+    return replace(OUTER_VALUE.read(node))
 
 
 def _read(name: str, t: SqlType, ctx: SessionContext, _: object) -> Value:
@@ -186,3 +188,42 @@ _CONVERTERS: dict[str, Callable[[Value], Value]] = {
     "double": _to_double,
     "binary": lambda value: value if isinstance(value, bytes) else format_variable(value).encode(),
 }
+
+
+def bind_program_variable(binder: Binder, node: exp.Expression, declared: ColumnType, scope: Scope) -> Expr:
+    """Bind a stored program's variable with its declared type and collation. See `sql/routines/variable_scope.py`."""
+    t = derive_variable_type(declared)
+    if (parameter := find_variable(node)) is not None:
+        # A bare parameter would count as a literal, which is never NULL.
+        return SuppliedValue(t, operation="supplied", index=parameter[0], has_literals=t.textual)
+    user = node.parent
+    function = user.name.lower() if isinstance(user, exp.Anonymous) else ""
+    needs_constant = get_properties(function).needs_constants or (function == "unix_timestamp" and t.kind == "string")
+    if function in ("round", "truncate") and node.index == 1 and binder.context.plan_ctx.stores_values:
+        # MySQL shows all decimals of the first argument, but stores only the remaining ones.
+        needs_constant = isinstance(user, exp.Anonymous) and _is_outermost_item(user)
+    binder.context.pinning += needs_constant
+    e = _bind_program_value(binder, node.expressions[0], t, scope)
+    binder.context.pinning -= needs_constant
+    if needs_constant:
+        return e
+    # A literal allows faster searches. In a select item, its value would decide the type of the result.
+    is_searched = scope.clause != "field list" or isinstance(user, exp.Predicate | exp.Escape)
+    if is_searched and e.is_literal and t.kind == e.type.kind == "string" and not t.is_enum_or_set:
+        return replace(e, type=replace(t, irregular=False))
+    keeps_value = not needs_cast(e.type, t)
+    return Expr(replace(t, zero=e.type.zero), (e,), operation="program_variable", keeps_value=keeps_value)
+
+
+def _is_outermost_item(node: exp.Expression) -> bool:
+    query = node.parent.parent if isinstance(node.parent, exp.Alias) else node.parent
+    return isinstance(query, exp.Select) and query.parent_select is None
+
+
+def _bind_program_value(binder: Binder, node: exp.Expression, t: SqlType, scope: Scope) -> Expr:
+    if t.zero and isinstance(node, exp.Anonymous) and node.name == ZERO_DATE_FUNCTION and node.expressions:
+        binder.context.pin_literals(node)
+        if isinstance(moment := read_moment(node.expressions[0].name, ANY_DATE)[0], ZeroDate):
+            value = moment.date() if t.kind == "date" else moment
+            return Constant(t, operation="literal", written=value)
+    return binder.bind(node, scope)
