@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.catalog.model import Column, ColumnType, Table
-from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES
+from aurora_mysql.catalog.type_names import CHARACTER_TYPES, GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.util.memoize import attribute_cache
@@ -28,15 +28,34 @@ _TYPE_CODES = {
 }  # fmt: skip
 
 _WIDTHS = {"tinyint": (4, 3), "smallint": (6, 5), "mediumint": (9, 8), "int": (11, 10), "bigint": (20, 20)}
-_NUMBERS = {*_WIDTHS, "decimal", "float", "double", "year"}
+#: The display lengths of other types: without a declared length, regardless of it, and without fractional seconds.
+_DEFAULT_LENGTHS = {"float": 12, "double": 22, "binary": 1, "varbinary": 1}
+_FIXED_LENGTHS = {"year": 4, "date": 10, **dict.fromkeys(("json", *GEOMETRY_TYPES), 4294967295)}
+_TIME_LENGTHS = {"time": 10, "datetime": 19, "timestamp": 19}
+_TYPE_FLAGS = {
+    **dict.fromkeys((*_WIDTHS, "decimal", "float", "double"), NUM),
+    **dict.fromkeys(("date", *_TIME_LENGTHS, "binary", "varbinary"), BINARY),
+    **dict.fromkeys(("tinytext", "text", "mediumtext", "longtext"), BLOB),
+    **dict.fromkeys(("tinyblob", "blob", "mediumblob", "longblob", "json", *GEOMETRY_TYPES), BLOB | BINARY),
+    "year": NUM | UNSIGNED | ZEROFILL,
+    "bit": UNSIGNED,
+    "enum": ENUM,
+    "set": SET,
+}
+#: The column type for all values of a type code, where the rest of the definition doesn't matter.
+_WIDEST_TYPES = {
+    **dict.fromkeys((4, 5), ColumnType("double")),
+    **dict.fromkeys((7, 12), ColumnType("datetime", scale=6)),
+    **{_TYPE_CODES[name]: ColumnType(name) for name in ("date", "year", "json", "geometry")},
+    11: ColumnType("time", scale=6),
+    16: ColumnType("bit", length=64),
+}
 
 
 def character_bytes(column_type: ColumnType) -> int:
     """Return the maximum bytes per character of `column_type` when sent to a utf8mb4 client."""
-    if column_type.charset == "binary":
-        return 1
-    charset = CHARSETS.get(column_type.charset or "utf8mb4")
-    return 4 if charset is not None else 1
+    charset = column_type.charset or "utf8mb4"
+    return 4 if charset != "binary" and charset in CHARSETS else 1
 
 
 def display_length(column_type: ColumnType) -> int:
@@ -47,79 +66,47 @@ def display_length(column_type: ColumnType) -> int:
     if name == "decimal":
         digits = length if length is not None else 10
         return digits + (1 if scale else 0) + (0 if column_type.unsigned else 1)
-    if name in ("float", "double"):
-        return length if length is not None else (12 if name == "float" else 22)
+    if name in _DEFAULT_LENGTHS:
+        return length if length is not None else _DEFAULT_LENGTHS[name]
+    if name in _FIXED_LENGTHS:
+        return _FIXED_LENGTHS[name]
+    if name in _TIME_LENGTHS:
+        return _TIME_LENGTHS[name] + (scale + 1 if scale else 0)
     if name == "bit":
         return length or 1
-    if name == "year":
-        return 4
-    if name == "date":
-        return 10
-    if name == "time":
-        return 10 + (scale + 1 if scale else 0)
-    if name in ("datetime", "timestamp"):
-        return 19 + (scale + 1 if scale else 0)
-    if name == "json" or name in GEOMETRY_TYPES:
-        return 4294967295
-    if name in ("binary", "varbinary"):
-        return length if length is not None else 1
     if name in TEXT_BYTES:
         limit = TEXT_BYTES[name]
         return limit if name.endswith("blob") else min(limit * character_bytes(column_type), 4294967295)
     if name == "enum":
-        return max((len(v) for v in column_type.values), default=0) * character_bytes(column_type)
+        return max(map(len, column_type.values), default=0) * character_bytes(column_type)
     if name == "set":
         return (sum(map(len, column_type.values)) + max(len(column_type.values) - 1, 0)) * character_bytes(column_type)
     return (length if length is not None else 1) * character_bytes(column_type)
 
 
-def _flags(column_type: ColumnType) -> int:
-    name = column_type.name
-    flags = 0
-    if name in _NUMBERS:
-        flags |= NUM
-    if column_type.unsigned or name in ("bit", "year"):
-        flags |= UNSIGNED
-    if column_type.zerofill or name == "year":
-        flags |= ZEROFILL
-    if name in TEXT_BYTES or name == "json":
-        flags |= BLOB
-    binary_text = column_type.collation is not None and column_type.collation.endswith("_bin")
-    if name in ("json", "date", "time", "datetime", "timestamp") or name in BINARY_TYPES or binary_text:
-        flags |= BINARY
-    if name in GEOMETRY_TYPES:
-        flags |= BLOB | BINARY
-    if name == "enum":
-        flags |= ENUM
-    if name == "set":
-        flags |= SET
-    return flags
-
-
-def _decimals(column_type: ColumnType) -> int:
-    if column_type.name in ("float", "double"):
-        return NOT_FIXED if column_type.scale is None else column_type.scale
-    if column_type.name in ("decimal", "time", "datetime", "timestamp"):
-        return column_type.scale or 0
-    return 0
-
-
 def from_type(name: str, column_type: ColumnType) -> ResultColumn:
     """Return the definition of a value of `column_type` that does not come from a table column."""
-    collation_id = BINARY_COLLATION_ID
-    if column_type.name in CHARACTER_TYPES:
+    kind = column_type.name
+    result = ResultColumn(name, _TYPE_CODES[kind], BINARY_COLLATION_ID, display_length(column_type))
+    result.members = column_type.values
+    result.flags = _TYPE_FLAGS.get(kind, 0)
+    if column_type.unsigned:
+        result.flags |= UNSIGNED
+    if column_type.zerofill:
+        result.flags |= ZEROFILL
+    if column_type.collation is not None and column_type.collation.endswith("_bin"):
+        result.flags |= BINARY
+    if kind in CHARACTER_TYPES:
         collation = COLLATIONS.get(column_type.collation or "utf8mb4_0900_ai_ci")
-        # Text is sent in the client's character set, which is utf8mb4.
-        collation_id = UTF8_COLLATION_ID if collation is None or collation.charset != "binary" else BINARY_COLLATION_ID
-    return ResultColumn(
-        name,
-        _TYPE_CODES[column_type.name],
-        collation_id,
-        display_length(column_type),
-        _flags(column_type),
-        NOT_FIXED if collation_id != BINARY_COLLATION_ID else _decimals(column_type),
-        members=column_type.values,
-    )
+        if collation is None or collation.charset != "binary":
+            # Text is sent in the client's character set, which is utf8mb4.
+            result.collation_id = UTF8_COLLATION_ID
+            result.decimals = NOT_FIXED
+    elif kind in ("float", "double"):
+        result.decimals = NOT_FIXED if column_type.scale is None else column_type.scale
+    elif kind == "decimal" or kind in _TIME_LENGTHS:
+        result.decimals = column_type.scale or 0
+    return result
 
 
 @attribute_cache
@@ -140,7 +127,8 @@ def _key_flags(table: Table) -> dict[str, int]:
 def table_column(column: Column, table: Table, *, alias: str = "", name: str = "") -> ResultColumn:
     """Return the definition of a table column, selected as `name` through the table alias `alias`."""
     result = from_type(name or column.name, column.type)
-    result.decimals = _decimals(column.type)
+    if column.type.name in CHARACTER_TYPES:
+        result.decimals = 0
     flags = result.flags
     if not column.nullable:
         flags |= NOT_NULL
@@ -173,16 +161,7 @@ def column_type_of(column: ResultColumn) -> ColumnType:
         return ColumnType("decimal", min(digits, 65), column.decimals, unsigned)
     if code in (1, 2, 3, 8, 9):
         return ColumnType("bigint", unsigned=unsigned)
-    if code in (4, 5):
-        return ColumnType("double")
-    if code in (7, 12):
-        return ColumnType("datetime", scale=6)
-    if code == 11:
-        return ColumnType("time", scale=6)
-    names = {10: "date", 13: "year", 245: "json", 255: "geometry"}
-    if code == 16:
-        return ColumnType("bit", length=64)
-    return ColumnType(names.get(code, "longtext"))
+    return _WIDEST_TYPES.get(code) or ColumnType("longtext")
 
 
 def make_string_type(collation: str = "utf8mb4_0900_ai_ci") -> ColumnType:

@@ -23,7 +23,7 @@ from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.planning.prepared_plans import use_database_of
-from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet
+from aurora_mysql.sql.result import LocalInfile, Ok, Result
 from aurora_mysql.sql.routines.compiled import ProgramRunner
 from aurora_mysql.sql.routines.invocation import call
 from aurora_mysql.sql.routines.variables import Variables
@@ -70,13 +70,9 @@ async def track_statement(
         ctx.statement.start_time, ctx.statement.previous_warnings = None, ()
         if ctx.user is not INTERNAL_USER:  # the console's polling would distort the clients' latency
             services.times.record(counter, began_s)
-    warning_count = min(len(ctx.warnings), 65535) if keyword not in _KEEP_WARNINGS else 0
-    if isinstance(result, Ok):
-        ctx.row_count = result.affected_rows
-        result.warnings = warning_count
-    elif isinstance(result, ResultSet | EncodedResult):
-        ctx.row_count = -1
-        result.warnings = warning_count
+    if not isinstance(result, LocalInfile):
+        ctx.row_count = result.affected_rows if isinstance(result, Ok) else -1
+        result.warnings = min(len(ctx.warnings), 65535) if keyword not in _KEEP_WARNINGS else 0
     return result
 
 

@@ -13,9 +13,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import has_privilege
 from aurora_mysql.sql.access.server_modes import ServerModes
-from aurora_mysql.sql.caches.text_cache import (
-    KnownStatements,
-)
+from aurora_mysql.sql.caches.text_cache import KnownStatements
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices

@@ -14,22 +14,17 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.caches.cache_budget import CachedPlan
-from aurora_mysql.sql.caches.text_cache import (
-    KnownStatement,
-    KnownStatements,
-    cut,
-)
+from aurora_mysql.sql.caches.text_cache import KnownStatement, KnownStatements, cut
 from aurora_mysql.sql.context.execution_hints import Hints, applying_hints, read_hints
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.wide_decimals import forcing_wide_decimals
 from aurora_mysql.sql.executor import sql_prepare
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
-from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
-from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.planning import prepared_plans
@@ -121,37 +116,41 @@ class Runner:
                 del ctx.warnings[warning_count:]
                 request = _drop_cached_plan(request)
             except (MySQLError, duckdb.Error) as error:
-                if not needs_wide_decimals(ctx, error):
+                if not _needs_wide_decimals(ctx, error):
                     raise
                 break
         else:
             raise mysql_error(ER.TABLE_DEF_CHANGED)
-        with using_wide_decimals(ctx, user_variables, warning_count):
+        ctx.user_variables.clear()
+        ctx.user_variables.update(user_variables)
+        del ctx.warnings[warning_count:]
+        with forcing_wide_decimals(ctx):
             return await self._run_plan(ctx, replace(_drop_cached_plan(request), text=None))
 
     async def _attempt(self, ctx: SessionContext, request: Request) -> Result:
         known = request.known
         if known is not None and known.found is not None:
             self._check_access(ctx, request, known.found)
-            _add_warnings(ctx, known.warnings)
+            for warning in known.warnings:
+                ctx.warn("Warning", *warning)
             result = await self._start(ctx, request, known.found, request.params, "")
             if not known.found.headings or not isinstance(result, ResultSet | EncodedResult):
                 return result
             if known.columns is None:
-                return name_result_columns(
-                    result, known.found.headings, request.params, format_literals(request.params)
-                )
+                texts = format_literals(request.params)
+                return name_result_columns(result, known.found.headings, request.params, texts)
             result.columns = known.columns
             return result
         statement = request.read_statement()
         # In a stored program, the warnings would start its handlers.
         shows_warnings = request.tx is None and not ctx.call_stack.programs
         warnings = find_form_warnings(statement) if shows_warnings else ()
-        _add_warnings(ctx, warnings)
+        for warning in warnings:
+            ctx.warn("Warning", *warning)
         cached, params = await self._planning.plan_any(ctx, statement)
         self._check_access(ctx, request, cached)
-        if shows_warnings:
-            _add_warnings(ctx, cached.hint_warnings)
+        for warning in cached.hint_warnings if shows_warnings else ():
+            ctx.warn("Warning", *warning)
         catalog = self._services.engine.catalog
         result = await self._start(ctx, request, cached, params, statement.text)
         if request.text is not None and statement.sample is None and self._services.engine.catalog is catalog:
@@ -219,11 +218,17 @@ def _is_dynamic_sql(statement: Statement) -> bool:
     return statement.type in DYNAMIC_SQL
 
 
+def _needs_wide_decimals(ctx: SessionContext, failure: MySQLError | duckdb.Error) -> bool:
+    """Return True if a result has overflowed 38 digits, so that the statement may succeed with 65-digit decimals.
+
+    The types of most products and sums allow more than 38 digits, but their values almost never need them. Plans
+    therefore use 128-bit decimals, which are far faster, unless `aurora_wide_decimals` is on.
+    """
+    error = map_duckdb_error(failure) if isinstance(failure, duckdb.Error) else failure
+    is_overflow = error.errno == ER.DATA_OUT_OF_RANGE and error.message.startswith("DECIMAL")
+    return is_overflow and not ctx.settings.aurora_wide_decimals
+
+
 def _drop_cached_plan(request: Request) -> Request:
     """Return the request for an attempt that plans the statement."""
     return request if request.known is None else make_request(request.read_statement())
-
-
-def _add_warnings(ctx: SessionContext, warnings: Sequence[FormWarning]) -> None:
-    for number, message in warnings:
-        ctx.warn("Warning", number, message)

@@ -57,13 +57,11 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
         raise mysql_error(ER.PARSE_ERROR, " ".join(tokens[3:])[:80], 1)
     values = [_user_variable(ctx, name) for name in names]
     bound = bind(_split_source(ctx, source), values, marks_numbers=True)
-    if ctx.statement.running is not None and ctx.statement.running.type == "EXECUTE":
+    if (running := ctx.statement.running) is not None and running.type == "EXECUTE":
         # The logs and digests show the statement that runs, because its name alone says nothing.
-        ctx.statement.running.sql, ctx.statement.running.params, ctx.statement.running.type = (
-            source.sql,
-            values,
-            bound.type,
-        )
+        running.sql = source.sql
+        running.params = values
+        running.type = bound.type
         record_source(ctx, source)
     if bound.type != "CALL":
         return source, bound

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 from aurora_mysql.engine.engine import Engine
@@ -18,7 +19,7 @@ from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Res
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.transactions import statements
-from aurora_mysql.util.closing_stream import ClosingStream, close
+from aurora_mysql.util.closing_stream import ClosingStream
 
 _Batch = TypeVar("_Batch")
 
@@ -139,7 +140,7 @@ async def _run_in_transaction(
     try:
         result = await _start_plan(plan, ctx, transaction, params)
         if isinstance(result, LocalInfile):
-            result.abandon = _make_undo(transaction, savepoint)
+            result.abandon = partial(_undo_load, transaction, savepoint)
         return result
     except MySQLError as error:
         if error.errno == ER.LOCK_DEADLOCK or (
@@ -168,10 +169,7 @@ def _end_statement_view(transaction: Transaction, result: Result | None) -> None
     rows: AsyncIterator[Any] = result.rows
 
     async def release() -> None:
-        try:
-            await close(rows)
-        finally:
-            transaction.engine.read_views.release(snapshots)
+        transaction.engine.read_views.release(snapshots)
 
     result.rows = ClosingStream(rows, release)
 
@@ -195,10 +193,13 @@ async def _run_autocommit(
             ctx.next_isolation = ctx.next_read_only = None
         if isinstance(result, ResultSet | EncodedResult) and isinstance(result.rows, AsyncIterator):
             rows: AsyncIterator[Any] = result.rows
-            result.rows = ClosingStream(_stream_and_commit(rows, transaction), _make_cleanup(rows, transaction))
+            # However the stream ends, the query's rows are closed first, and then its transaction.
+            cleanup = ClosingStream(rows, transaction.rollback).aclose
+            result.rows = ClosingStream(_stream_and_commit(rows, transaction), cleanup)
             return result
         if isinstance(result, LocalInfile):
-            result.consume, result.abandon = _commit_after_load(result.consume, transaction), transaction.rollback
+            result.consume = partial(_load_and_commit, result.consume, transaction)
+            result.abandon = transaction.rollback
             return result
         await _commit_statement(ctx, transaction)
         return result
@@ -214,12 +215,8 @@ async def _commit_statement(ctx: SessionContext, transaction: Transaction) -> No
     if transaction.has_writes:
         ctx.statement.cancel_time_limit()
     running = ctx.statement.running
-    if (
-        await transaction.commit()
-        and running is not None
-        and running.type in QUERY_TYPES
-        and not ctx.call_stack.programs
-    ):
+    has_committed = await transaction.commit()
+    if has_committed and running is not None and running.type in QUERY_TYPES and not ctx.call_stack.programs:
         running.has_committed, ctx.kill_query = True, False
 
 
@@ -239,35 +236,15 @@ async def _stream_and_commit(rows: AsyncIterator[_Batch], transaction: Transacti
     await transaction.commit()
 
 
-def _make_cleanup(rows: AsyncIterator[_Batch], transaction: Transaction) -> Callable[[], Awaitable[None]]:
-    """Return the cleanup function that closes an autocommit query's rows and ends its transaction."""
-
-    async def end() -> None:
-        try:
-            await close(rows)
-        finally:
-            await transaction.rollback()
-
-    return end
+async def _undo_load(transaction: Transaction, savepoint: Mark) -> None:
+    """Undo a failed LOAD DATA LOCAL, and leave the transaction open."""
+    if transaction.active:
+        await transaction.go_back_to(savepoint)
 
 
-def _make_undo(transaction: Transaction, savepoint: Mark) -> Callable[[], Awaitable[None]]:
-    """Return a function that undoes a failed LOAD DATA LOCAL and leaves the transaction open."""
-
-    async def abandon() -> None:
-        if transaction.active:
-            await transaction.go_back_to(savepoint)
-
-    return abandon
-
-
-def _commit_after_load(consume: Consume, transaction: Transaction) -> Consume:
-    """Wrap the consumer of LOAD DATA LOCAL so that it commits after the end of the file."""
-
-    async def wrapped(data: bytes | None) -> Ok | None:
-        done = await consume(data)
-        if done is not None:
-            await transaction.commit()
-        return done
-
-    return wrapped
+async def _load_and_commit(consume: Consume, transaction: Transaction, data: bytes | None) -> Ok | None:
+    """Pass `data` to LOAD DATA LOCAL, and commit after the end of the file."""
+    done = await consume(data)
+    if done is not None:
+        await transaction.commit()
+    return done

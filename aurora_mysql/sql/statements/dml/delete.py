@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from sqlglot import exp
 
@@ -10,28 +11,22 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import clear_in_slices
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import read_batches
-from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import Target, bind_target_rows
 from aurora_mysql.sql.bound_tree.python_functions import Run
-from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.plan.locks import Lock, LockRules
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.statements.dml.distinct_targets import (
-    is_spooled_join,
-    plan_distinct,
-    write_distinct,
-    write_each,
-)
+from aurora_mysql.sql.result import Ok, Result, Value
 from aurora_mysql.sql.statements.dml.earlier_rows import EarlierRows
 from aurora_mysql.sql.statements.dml.safe_updates import check_safe_join
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
-from aurora_mysql.sql.statements.dml.target_check import is_write_source
+from aurora_mysql.sql.statements.dml.target_check import check_write_source
+from aurora_mysql.sql.statements.dml.write_statement import SearchedWrite, write_distinct, write_each
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
@@ -40,57 +35,32 @@ from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 from aurora_mysql.sql.statements.select.side_effects import Effects
 
 
-class DeletePlan:
-    """The `Plan` of a DELETE. `query` finds the rows, and `targets` delete those of each table."""
+@dataclass(eq=False)
+class DeletePlan(SearchedWrite):
+    """The `Plan` of a DELETE."""
 
-    writes = True
-    is_ddl = False
-    needs_transaction = True
-
-    def __init__(
-        self,
-        plan_ctx: PlanContext,
-        query: TargetQuery,
-        stateful: StatefulWrite | None,
-        *,
-        ignore: bool,
-        is_joined: bool,
-    ) -> None:
-        self._services, self.query, self._stateful, self.ignore = plan_ctx.services, query, stateful, ignore
-        self.columns: list[ResultColumn] | None = None
-        self.cacheable = query.cacheable and (stateful is None or stateful.is_reusable)
-        self.targets = [
-            WritePlan(
-                TableWriter(one.table, plan_ctx, builds_rows=False),
-                ignore=ignore,
-                start=one.start,
-                has_repeated_rows=is_joined,
-            )
-            for one in _order_children_first(query.targets)
-        ]
-        #: The statement has a LIMIT, which doesn't count the rows that its own cascades delete.
-        self.repeats_search = False
-        #: The conditions depend on the deletion of earlier rows.
-        self.sees_deletions = False
+    #: The statement has a LIMIT, which doesn't count the rows that its own cascades delete.
+    repeats_search: bool
+    #: The conditions depend on the deletion of earlier rows.
+    sees_deletions: bool
 
     @property
     def program(self) -> RowProgram | None:
-        """The program that finds and locks the rows, if the core can delete them without Python."""
-        return None if self.query.locks is None or self._stateful or self.repeats_search else self.query.locks.program
+        return None if self.repeats_search else super().program
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
         writers = [RowWriter(target, ctx, tx) for target in self.targets]
-        rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params)
-        if self._stateful is not None and self.sees_deletions:
-            await write_each(writers[0], "delete", self._stateful.iter_matches(tx, rows, Run(ctx, tx, params)))
+        rows = await find_and_lock_rows(self.query, self.services, ctx, tx, params)
+        if self.stateful is not None and self.sees_deletions:
+            await write_each(writers[0], "delete", self.stateful.iter_matches(tx, rows, Run(ctx, tx, params)))
             rows = []
-        elif self._stateful is not None:
-            rows = await self._stateful.collect_matches(tx, rows, Run(ctx, tx, params))
-        if is_spooled_join(self.targets, rows):
-            writers = [RowWriter(target, ctx, tx) for target in plan_distinct(self.targets)]
+        elif self.stateful is not None:
+            rows = await self.stateful.collect_matches(tx, rows, Run(ctx, tx, params))
+        if distinct := self.try_plan_distinct(rows):
+            writers = [RowWriter(target, ctx, tx) for target in distinct]
             for writer in writers:
-                await write_distinct(writer, "delete", rows, () if self._stateful else self.query.sort_positions)
+                await write_distinct(writer, "delete", rows, () if self.stateful else self.query.sort_positions)
         else:
             for writer in writers:
                 await writer.run_all("delete", rows)
@@ -103,7 +73,7 @@ class DeletePlan:
     async def _delete_more(self, writer: RowWriter, wanted: int, params: Sequence[Value]) -> None:
         """Search again until `wanted` rows are deleted, or none is left."""
         while (deleted := writer.counts.affected) < wanted:
-            rows = await find_and_lock_rows(self.query, self._services, writer.ctx, writer.tx, params)
+            rows = await find_and_lock_rows(self.query, self.services, writer.ctx, writer.tx, params)
             async for batch in read_batches(rows):
                 await writer.run("delete", batch[: wanted - writer.counts.affected])
             if writer.counts.affected == deleted:
@@ -118,18 +88,13 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     """
     tables = WriteTables(ast, plan_ctx)
     source, names = tables.source, [node.name for node in tables.deleted] or None
-    if not is_write_source(source):
-        raise (
-            mysql_error(ER.NON_UPDATABLE_TABLE, source.alias, "DELETE")
-            if source.alias
-            else unsupported("DELETE from this source")
-        )
+    check_write_source(source, "DELETE", "DELETE from this source")
     effects = Effects.try_find(ast, plan_ctx)
     if sees_deletions := _mark_dependent_conditions(ast, tables, plan_ctx):
         effects = effects or Effects.for_marks(plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
-    limit = ast.args.get("limit")
+    has_limit = ast.args.get("limit") is not None
     if names is None and not joins:
         if not tables.stored:
             raise mysql_error(ER.NON_UPDATABLE_TABLE, source.alias_or_name, "DELETE")
@@ -142,12 +107,13 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         check_safe_join(ast, rows)
     query = compile_target_rows(rows, locks=locks)
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
-    plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(IGNORES.get(ast)), is_joined=bool(joins))
-    plan.repeats_search = (
-        limit is not None and state is None and not plan.ignore and _cascades_to_itself(query.targets[0].table)
-    )
-    plan.sees_deletions = sees_deletions
-    return plan
+    ignore = bool(IGNORES.get(ast))
+    targets = []
+    for one in _order_children_first(query.targets):
+        writer = TableWriter(one.table, plan_ctx, builds_rows=False)
+        targets.append(WritePlan(writer, ignore=ignore, start=one.start, has_repeated_rows=bool(joins)))
+    repeats_search = has_limit and state is None and not ignore and _cascades_to_itself(query.targets[0].table)
+    return DeletePlan(plan_ctx.services, query, targets, stateful, ignore, repeats_search, sees_deletions)
 
 
 def _mark_dependent_conditions(ast: exp.Expression, tables: WriteTables, plan_ctx: PlanContext) -> bool:

@@ -18,7 +18,12 @@ from aurora_mysql.sql.bind.target_rows import find_first_table
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.routines.usage import ObjectName, walk_bodies
-from aurora_mysql.sql.statements.select.side_effects import called_function, pending_nodes, searches_columns
+from aurora_mysql.sql.statements.select.side_effects import (
+    called_function,
+    list_leading_columns,
+    pending_nodes,
+    searches_columns,
+)
 
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 
@@ -84,13 +89,8 @@ class EarlierRows:
             return True
         else:
             is_constant = routine.deterministic
-        return not (is_constant or self._searches_index(statement, term))
-
-    def _searches_index(self, statement: exp.Expression, term: exp.Expression) -> bool:
-        plan_ctx = self._plan_ctx
-        nodes = statement.find_all(exp.Table)
-        tables = (plan_ctx.catalog_of(node).table(node.db or plan_ctx.database, node.name) for node in nodes)
-        return searches_columns(term, {index.columns[0].lower() for one in tables if one for index in one.indexes})
+        tables = statement.find_all(exp.Table)
+        return not (is_constant or searches_columns(term, list_leading_columns(tables, self._plan_ctx)))
 
     def list_dependent(self, node: exp.Expression) -> list[exp.Expression]:
         return list(filter(self._is_dependent, pending_nodes(node)))

@@ -24,10 +24,10 @@ from aurora_mysql.sql.context.required_privileges import (
 )
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.parse.grammar.operands import is_bare_word
-from aurora_mysql.sql.parse.joins import list_joins, list_tables
+from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
 from aurora_mysql.sql.statements.dml.earlier_rows import EarlierRows
-from aurora_mysql.sql.statements.dml.view_definition import parse_view_definition
+from aurora_mysql.sql.statements.dml.view_definition import list_sources, parse_view_definition
 from aurora_mysql.sql.statements.select.side_effects import assigned_names, called_function
 
 #: The parts that a merged query may have, and those that the INSERT's own query may have.
@@ -69,13 +69,8 @@ def _is_plain(select: exp.Select, allowed: frozenset[str]) -> bool:
     combines_rows = any(contains_aggregate(item) or contains_window(item) for item in select.expressions)
     if "from_" not in parts or parts - allowed or combines_rows or FILLED.is_on(select):
         return False
-    aliases = [node.alias_or_name.lower() for node in _list_sources(select)]
+    aliases = [node.alias_or_name.lower() for node in list_sources(select)]
     return len(set(aliases)) == len(aliases)
-
-
-def _list_sources(select: exp.Select) -> list[exp.Expression]:
-    parts = [select.args["from_"], *(select.args.get("joins") or ())]
-    return [node for part in parts for node in list_tables(part.this)]
 
 
 def _list_merged(
@@ -83,7 +78,7 @@ def _list_merged(
 ) -> list[_MergedTable]:
     """Return the merged tables that have dependent expressions, each after those that it reads."""
     found: list[_MergedTable] = []
-    for node in _list_sources(reader):
+    for node in list_sources(reader):
         # The `path` of enclosing tables ends a cycle of views, which the binder reports.
         if node in path or (definition := _find_definition(node, plan_ctx)) is None:
             continue

@@ -5,19 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import cached_property, partial
-from typing import Any, Protocol, runtime_checkable
+from itertools import takewhile
+from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import WriteInput, collect_rows, read_all_batches
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
+from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS
+from aurora_mysql.sql.bind.operations.literals import literal_bytes
 from aurora_mysql.sql.bind.written_columns import bind_inserted_columns, bind_written_column
 from aurora_mysql.sql.bound_tree.python_functions import Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -30,9 +34,10 @@ from aurora_mysql.sql.parse.samples import SAMPLE, Sample
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.statements.dml.earlier_rows import EarlierRows
 from aurora_mysql.sql.statements.dml.hoisted_expressions import hoist_dependent_expressions
-from aurora_mysql.sql.statements.dml.inserted_hex import convert_hex_items
 from aurora_mysql.sql.statements.dml.on_duplicate import ProposedRow
 from aurora_mysql.sql.statements.dml.view_definition import reads_table
+from aurora_mysql.sql.statements.dml.write_statement import WriteStatement
+from aurora_mysql.sql.statements.dml.write_tables import split_insert_target
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.statements.row_writer.plan import Assignment, WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import MANY_ROWS
@@ -41,7 +46,10 @@ from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, bui
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan
 from aurora_mysql.sql.statements.select.planner import plan_inserted_query, plan_select
 from aurora_mysql.sql.statements.select.stateful_plan import StatefulPlan
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.result_coercion import convert_rows, find_converters
+
+_MAX_NUMBER_BYTES = 8
 
 
 def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
@@ -50,26 +58,20 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     Raises:
         MySQLError: 1146, 1054, 1110, 1136, 1235 and what expressions raise.
     """
-    target, names = ast.this, []
-    if isinstance(target, exp.Schema):
-        names = [node.name for node in target.expressions]
-        target = target.this
+    target, names = split_insert_target(ast)
     if not isinstance(target, exp.Table):
         raise unsupported("this INSERT target")
     table = resolve_table(target, plan_ctx)
-    columns = bind_inserted_columns(table, names)
+    columns = bind_inserted_columns(table, [node.name for node in names])
     source = ast.args.get("expression")
     source = source and unwrap(source)
     plan = InsertPlan(table, columns, plan_ctx, replace=bool(REPLACES.get(ast)), ignore=bool(IGNORES.get(ast)))
-    if target.args.get("partition") is not None:
-        plan.writer.add_partition_check(partition_condition(table, target.args["partition"]), plan_ctx)
+    plan.writer.restrict_to_partitions(target, plan_ctx)
     if isinstance(source, exp.Select):
-        convert_hex_items(source, columns)
+        _convert_hex_items(source, columns)
     conflict = ast.args.get("conflict")
-    if conflict is not None:
-        proposed = ProposedRow(ast, target, table, columns, plan_ctx)
-        if isinstance(source, exp.Select):
-            proposed.add_select_items(source)
+    proposed = None if conflict is None else ProposedRow(ast, target, table, columns, plan_ctx)
+    selected: list[ResultColumn] | None = None
     if isinstance(source, exp.Values):
         rows = [get_row_values(row) for row in source.expressions]
         if not names and not any(rows):
@@ -82,6 +84,8 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         plan.rows = [[_compile_value(node, table, plan_ctx) for node in row] for row in rows]
         if plan.writer.generated:
             plan.drop_generated_values()
+        if plan_ctx.has_non_utf8_literals:
+            plan.set_codecs(NON_UTF8_CODECS[plan_ctx.settings.character_set_connection])
     elif isinstance(source, exp.Query):
         query: Any = source
         plan_ctx.stores_values = True
@@ -96,17 +100,15 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             hoist_dependent_expressions(query, earlier, plan_ctx)
             plan.query = plan_inserted_query(query, plan_ctx, earlier.mark_query)
         plan.cacheable = plan.query.cacheable
-        if conflict is not None:
-            proposed.set_extra_types(plan.query.columns or [])
-            plan.extra_columns = proposed.extra_count
-        if plan.query.columns is not None and len(plan.query.columns) != len(columns) + plan.extra_columns:
+        selected = plan.query.columns
+        if selected is not None and len(selected) != len(columns) + (len(proposed.extra_items) if proposed else 0):
             raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, 1)
         for column in columns:
             plan.writer.refuse_generated(column)
     else:
         raise mysql_error(ER.PARSE_ERROR, "", 1)
-    if conflict is not None:
-        both = proposed.build_input_table()
+    if conflict is not None and proposed is not None:
+        both = proposed.build_input_table(selected or ())
         plan.update = [
             _compile_assignment(one.this, one.expression, table, both, plan_ctx) for one in conflict.expressions
         ]
@@ -119,6 +121,24 @@ def get_row_values(row: exp.Expression) -> list[exp.Expression]:
     single = cells[0] if len(cells) == 1 else None
     is_row = isinstance(single, exp.Anonymous) and str(single.this).upper() == "ROW"
     return single.expressions if single is not None and is_row else cells
+
+
+def _convert_hex_items(select: exp.Select, targets: Sequence[Column]) -> None:
+    """Replace the hexadecimal and bit literals for numeric columns with numbers, because a query returns bytes."""
+    for step in (1, -1):  # The width of a star is not known yet, so the items after it are counted from the end.
+        items = takewhile(lambda item: not item.is_star, select.expressions[::step])
+        for item, column in zip(items, targets[::step], strict=False):
+            literal = item.unalias().unnest()
+            if not isinstance(literal, exp.HexString | exp.BitString) or _is_read_by_having(select, item.alias):
+                continue
+            data, target = literal_bytes(literal), types.from_column_type(column.type)
+            if target.numeric and isinstance(data, BytesLiteral) and 0 < len(data) <= _MAX_NUMBER_BYTES:
+                literal.replace(exp.Literal.number(int.from_bytes(data)))
+
+
+def _is_read_by_having(select: exp.Select, alias: str) -> bool:
+    having = select.args.get("having")
+    return having is not None and any(node.name.lower() == alias.lower() for node in having.find_all(exp.Column))
 
 
 def _adapt_to_column(node: exp.Expression, column: Column) -> exp.Expression:
@@ -141,28 +161,19 @@ def _compile_assignment(
     return Assignment(table.position[column.name.lower()], expression)
 
 
-@runtime_checkable
-class SpoolingQuery(Protocol):
-    """A query plan that can return a large result without a Python object for each value."""
-
-    async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool: ...
-
-
 async def read_query(query: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> WriteInput:
     """Run a query whose rows are going to be inserted."""
-    result = await (query.run_spooled if isinstance(query, SpoolingQuery) else query.run)(ctx, tx, params)
+    # `run_spooled` can return a large result without a Python object for each value.
+    result: Result | RowSpool = await getattr(query, "run_spooled", query.run)(ctx, tx, params)
     if isinstance(result, RowSpool):
         return result
     assert isinstance(result, ResultSet)
     return await collect_rows(tx, result.rows)
 
 
-class InsertPlan:
+class InsertPlan(WriteStatement):
     """The `Plan` of an INSERT or REPLACE."""
 
-    writes = True
-    is_ddl = False
-    needs_transaction = True
     cacheable = True
 
     def __init__(
@@ -170,7 +181,6 @@ class InsertPlan:
     ) -> None:
         self.table, self.services = table, plan_ctx.services
         self.writer = TableWriter(table, plan_ctx)
-        self.columns: list[ResultColumn] | None = None
         self.targets = columns
         self.replace, self.ignore = replace, ignore
         self.rows: list[list[int | RowExpression | None]] = []
@@ -181,7 +191,6 @@ class InsertPlan:
         self.query: Plan | None = None
         self.reads_own_table = False
         self.update: list[Assignment] | None = None
-        self.extra_columns = 0
         #: For each row, the generated columns that have explicit values.
         self.explicit_generated: list[list[Column]] = []
 
@@ -192,6 +201,13 @@ class InsertPlan:
             self.explicit_generated.append([c for p, c in generated if sources[p] is not None])
             for position, _ in generated:
                 sources[position] = None
+
+    def set_codecs(self, codec: str) -> None:
+        """Store the string literals for binary columns as the bytes that the client sent in `codec`."""
+        for row in self.rows:
+            for source, column in zip(row, self.targets, strict=True):
+                if type(source) is int and types.from_column_type(column.type).kind == "binary":
+                    self.codecs[source] = codec
 
     @cached_property
     def target(self) -> WritePlan:

@@ -17,6 +17,7 @@ from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import column_type_of
 from aurora_mysql.sql.statements.dml.table_aliases import use_table_name
+from aurora_mysql.sql.statements.dml.write_tables import split_insert_target
 
 _VALUES_PREFIX = "values$"
 _SELECT_PREFIX = "select$"
@@ -26,7 +27,7 @@ def add_row_alias(names: Names, insert: exp.Expression, inserted: Sequence[str])
     """Add the table of ``VALUES ... AS alias (columns)``, whose columns rename those that are `inserted`."""
     if not (alias := ROW_ALIAS.get(insert)):
         return None
-    target = insert.this.this if isinstance(insert.this, exp.Schema) else insert.this
+    target, _ = split_insert_target(insert)
     row = names.add_table(target, dict(zip(ROW_COLUMNS.read(insert), inserted, strict=False)))
     row.alias, row.column_privilege = alias, None
     return row
@@ -57,8 +58,8 @@ def _keeps_distinct_rows(select: exp.Select, name: exp.Column) -> bool:
 class ProposedRow:
     """Rewrites the values of `insert` in place, over the columns of :meth:`build_input_table`.
 
-    ``VALUES(c)`` and ``alias.c`` become `values$c`. In INSERT ... SELECT, source columns become extra select items:
-    call :meth:`add_select_items` before the query is planned, and :meth:`set_extra_types` afterwards.
+    ``VALUES(c)`` and ``alias.c`` become `values$c`. In INSERT ... SELECT, source columns become `extra_items` of
+    the query, which must therefore be planned afterwards.
     """
 
     def __init__(
@@ -66,8 +67,7 @@ class ProposedRow:
     ) -> None:
         self._table = table
         self._columns = [c for c in table.columns if c.name != HIDDEN_KEY]
-        self._extra_items: list[exp.Expression] = []
-        self._extra_columns: list[Column] = []
+        self.extra_items: list[exp.Expression] = []
         conflict, alias = insert.args["conflict"], target.alias_or_name
         if ROW_ALIAS.get(insert) == alias:
             plan_ctx.warn_extension(mysql_error(ER.NONUNIQ_TABLE, alias))
@@ -79,22 +79,20 @@ class ProposedRow:
         ]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
         if columns and (ROW_ALIAS.get(insert) or _find_readable_source(insert)):
-            self._rewrite_columns(insert, target, columns, [column.name for column in inserted], plan_ctx)
+            self._rewrite_columns(insert, columns, [column.name for column in inserted], plan_ctx)
         for node in nodes:
             if (argument := find_values_argument(node)) is not None:
                 self._read_proposed(node, bind_assigned_column(argument, {alias: table})[1].name)
         use_table_name(conflict, alias, table.name)
+        for number, item in enumerate(self.extra_items):
+            unwrap(insert.expression).append("expressions", exp.alias_(item, f"{_SELECT_PREFIX}{number}", quoted=True))
 
     def _rewrite_columns(
-        self,
-        insert: exp.Expression,
-        target: exp.Table,
-        nodes: list[exp.Column],
-        inserted: list[str],
-        plan_ctx: PlanContext,
+        self, insert: exp.Expression, nodes: list[exp.Column], inserted: list[str], plan_ctx: PlanContext
     ) -> None:
         names = Names(insert.args["conflict"], plan_ctx)
-        existing, row = names.add_table(target), add_row_alias(names, insert, inserted)
+        existing = names.add_table(split_insert_target(insert)[0])
+        row = add_row_alias(names, insert, inserted)
         select, has_subquery = _find_readable_source(insert), any(node.find_ancestor(exp.Query) for node in nodes)
         if has_subquery or any(not node.table and existing.find(node.name) for node in nodes):
             add_source_tables(names, insert)
@@ -116,29 +114,19 @@ class ProposedRow:
                 self._read_selected(node.parent if is_default_call(node.parent) else node)
 
     def _read_selected(self, node: exp.Expression) -> None:
-        if node not in self._extra_items:
-            self._extra_items.append(node)
-        node.replace(exp.column(f"{_SELECT_PREFIX}{self._extra_items.index(node)}", quoted=True))
+        if node not in self.extra_items:
+            self.extra_items.append(node)
+        node.replace(exp.column(f"{_SELECT_PREFIX}{self.extra_items.index(node)}", quoted=True))
 
     def _read_proposed(self, node: exp.Expression, name: str) -> None:
         node.replace(exp.column(_VALUES_PREFIX + bind_written_column(self._table, name).name, quoted=True))
 
-    @property
-    def extra_count(self) -> int:
-        """The number of items that :meth:`add_select_items` adds."""
-        return len(self._extra_items)
+    def build_input_table(self, selected: Sequence[ResultColumn]) -> Table:
+        """Return a table with the existing row's columns, then the proposed row's, then the extra items.
 
-    def add_select_items(self, query: exp.Select) -> None:
-        for number, item in enumerate(self._extra_items):
-            query.append("expressions", exp.alias_(item, f"{_SELECT_PREFIX}{number}", quoted=True))
-
-    def set_extra_types(self, columns: Sequence[ResultColumn]) -> None:
-        """Take the types of the added items from the query's columns."""
-        for number, column in enumerate(columns[len(columns) - self.extra_count :]):
-            self._extra_columns.append(Column(f"{_SELECT_PREFIX}{number}", column_type_of(column)))
-
-    def build_input_table(self) -> Table:
-        """Return a table with the existing row's columns, then the proposed row's, then the extra items."""
+        `selected` are the columns of the query, from which those items get their types.
+        """
         proposed = (dataclasses.replace(c, name=_VALUES_PREFIX + c.name, auto_increment=False) for c in self._columns)
-        columns = (*self._columns, *proposed, *self._extra_columns)
-        return dataclasses.replace(self._table, columns=columns, indexes=())
+        added = selected[len(selected) - len(self.extra_items) :]
+        extra = (Column(f"{_SELECT_PREFIX}{number}", column_type_of(one)) for number, one in enumerate(added))
+        return dataclasses.replace(self._table, columns=(*self._columns, *proposed, *extra), indexes=())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from sqlglot import exp
 
@@ -12,9 +12,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
 from aurora_mysql.sql.parse.meta_keys import REPLACES
 from aurora_mysql.sql.parse.trees import list_nodes
-from aurora_mysql.sql.statements.dml.write_tables import WriteTables
-
-_QualifiedName = tuple[str, str]
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables, split_insert_target
 
 
 def record_write_privileges(tree: exp.Expression, plan_ctx: PlanContext) -> None:
@@ -30,43 +28,32 @@ def record_write_privileges(tree: exp.Expression, plan_ctx: PlanContext) -> None
 
 
 def _record_insert(tree: exp.Insert, plan_ctx: PlanContext) -> None:
-    target, explicit = tree.this, []
-    if isinstance(target, exp.Schema):
-        target, explicit = target.this, target.expressions
+    target, explicit = split_insert_target(tree)
     if not isinstance(target, exp.Table) or not (target.db or plan_ctx.database):
         return
-    qualified = (target.db or plan_ctx.database, target.name)
     mark_target(target)
-    conflict = tree.args.get("conflict")
-    with plan_ctx.needs.use_context(get_security_context(target)):
-        plan_ctx.require_on_table("INSERT", *qualified)
-        plan_ctx.require_on_columns(
-            "INSERT",
-            *qualified,
-            [node.name for node in explicit] or _list_implicit_columns(tree, target, qualified, plan_ctx),
-        )
-        if REPLACES.get(tree):
-            plan_ctx.require_on_table("DELETE", *qualified)
-        if conflict is None:
-            return
-        plan_ctx.require_on_table("UPDATE", *qualified)
-        plan_ctx.require_on_columns("UPDATE", *qualified, (item.this.name for item in conflict.expressions))
-        column_names = _get_column_names(target, qualified, plan_ctx)
-        for column in _iter_read_columns(item.expression for item in conflict.expressions):
-            parent = column.parent
-            is_new = isinstance(parent, exp.Anonymous) and str(parent.this).upper() == "VALUES"
-            is_own = column.table.lower() in ("", target.alias_or_name.lower()) and column.name.lower() in column_names
-            if is_own and not is_new:
-                plan_ctx.require_on_columns("SELECT", *qualified, (column.name,))
+    _require("INSERT", target, plan_ctx)
+    _require("INSERT", target, plan_ctx, [node.name for node in explicit] or _list_implicit(tree, target, plan_ctx))
+    if REPLACES.get(tree):
+        _require("DELETE", target, plan_ctx)
+    if (conflict := tree.args.get("conflict")) is None:
+        return
+    _require("UPDATE", target, plan_ctx)
+    _require("UPDATE", target, plan_ctx, [item.this.name for item in conflict.expressions])
+    column_names = _get_column_names(target, plan_ctx)
+    for column in _list_read_columns([item.expression for item in conflict.expressions]):
+        parent = column.parent
+        is_new = isinstance(parent, exp.Anonymous) and str(parent.this).upper() == "VALUES"
+        is_own = column.table.lower() in ("", target.alias_or_name.lower()) and column.name.lower() in column_names
+        if is_own and not is_new:
+            _require("SELECT", target, plan_ctx, [column.name])
 
 
-def _list_implicit_columns(
-    tree: exp.Insert, target: exp.Table, qualified: _QualifiedName, plan_ctx: PlanContext
-) -> Iterable[str]:
+def _list_implicit(tree: exp.Insert, target: exp.Table, plan_ctx: PlanContext) -> Iterable[str]:
     """Return the columns that an INSERT without a column list assigns; ``() VALUES ()`` assigns none."""
     rows = tree.expression.expressions if isinstance(tree.expression, exp.Values) else ()
     is_empty = len(rows) > 0 and not any(row.expressions if isinstance(row, exp.Tuple) else [row] for row in rows)
-    return () if is_empty else (STARRED, *_get_column_names(target, qualified, plan_ctx))
+    return () if is_empty else (STARRED, *_get_column_names(target, plan_ctx))
 
 
 def _record_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> None:
@@ -82,7 +69,7 @@ def _record_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> Non
         _require(tree.key.upper() if is_written else "SELECT", node, plan_ctx)
         if is_written and not tables.deleted:
             mark_target(node)
-    for column in _iter_read_columns(read for read, _ in tables.list_reads()):
+    for column in _list_read_columns([read for read, _ in tables.list_reads()]):
         _require("SELECT", tables.find_owner(column), plan_ctx, [column.name])
 
 
@@ -98,16 +85,15 @@ def _require(
                 plan_ctx.require_on_columns(privilege, database, node.name, columns)
 
 
-def _get_column_names(node: exp.Table, qualified: _QualifiedName, plan_ctx: PlanContext) -> set[str]:
+def _get_column_names(node: exp.Table, plan_ctx: PlanContext) -> set[str]:
     catalog = plan_ctx.catalog_of(node)
+    qualified = (node.db or plan_ctx.database, node.name)
     relation: Table | View | None = catalog.tables.get(qualified) or catalog.views.get(qualified)
     if isinstance(relation, View):
         return {name.lower() for name in relation.columns}
     return set() if relation is None else {column.name.lower() for column in relation.user_columns}
 
 
-def _iter_read_columns(nodes: Iterable[exp.Expression]) -> Iterator[exp.Column]:
-    for node in nodes:
-        for column in list_nodes(node):
-            if isinstance(column, exp.Column) and column.find_ancestor(exp.Query) is None and is_column_name(column):
-                yield column
+def _list_read_columns(nodes: Iterable[exp.Expression]) -> list[exp.Column]:
+    columns = [part for node in nodes for part in list_nodes(node) if isinstance(part, exp.Column)]
+    return [column for column in columns if column.find_ancestor(exp.Query) is None and is_column_name(column)]

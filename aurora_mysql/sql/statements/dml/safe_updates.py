@@ -47,14 +47,8 @@ def _list_leading_columns(table: Table) -> set[str]:
 def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     """Raise 1175 for a single-table UPDATE or DELETE that has neither an indexed condition nor a LIMIT."""
     source, where, limit = tree.this, tree.args.get("where"), tree.args.get("limit")
-    if (
-        not isinstance(source, exp.Table)
-        or source.args.get("joins")
-        or tree.args.get("tables")
-        or tree.args.get("using")
-    ):
-        return
-    if limit is not None or reads_no_rows(tree, plan_ctx):
+    is_multi_table = source.args.get("joins") or tree.args.get("tables") or tree.args.get("using")
+    if is_multi_table or not isinstance(source, exp.Table) or limit is not None or reads_no_rows(tree, plan_ctx):
         return
     if where is None:
         raise mysql_error(ER.UPDATE_WITHOUT_KEY_IN_SAFE_MODE)

@@ -9,7 +9,6 @@ from functools import partial
 
 from sqlglot import exp
 
-from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import (
     RowCollector,
@@ -31,6 +30,7 @@ from aurora_mysql.sql.lower.rows.queries import compile_function
 from aurora_mysql.sql.plan.dependencies import Input
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import run_stateful
+from aurora_mysql.sql.statements.row_writer.locked_rows import iter_rows
 from aurora_mysql.sql.statements.select.planner import plan_select
 from aurora_mysql.sql.statements.select.result_clauses import read_count
 from aurora_mysql.sql.statements.select.side_effects import Effects
@@ -92,7 +92,7 @@ class StatefulWrite:
         if not self._follows_index:
             rows = await self._filter_in_key_order(tx, rows, run)
         remaining = self._read_limit(run.params)
-        async for row in _iter_rows(tx, rows):
+        async for row in iter_rows(tx, rows):
             if remaining == 0:
                 return
             if not self._follows_index or await self._passes(row, run):
@@ -109,7 +109,7 @@ class StatefulWrite:
         """Test all rows in key order, as MySQL does before it sorts. The result has the order of `rows`."""
         by_key = replace(self._query, ordered=False)
         if isinstance(rows, list):
-            candidates = _iter_rows(tx, list(await by_key.in_key_order(rows)))
+            candidates = iter_rows(tx, list(await by_key.in_key_order(rows)))
             accepted = {id(row) async for row in candidates if await self._passes(row, run)}
             return [row for row in rows if id(row) in accepted]
         numbers, numbered = itertools.count(), create_spool(tx.engine, [at + 1 for at in by_key.sort_positions])
@@ -117,18 +117,9 @@ class StatefulWrite:
             tx, numbered, ([(next(numbers), *row) for row in batch] async for batch in read_batches(rows))
         )
         matches = RowCollector(tx.engine, [0])
-        async for row in _iter_rows(tx, numbered):
+        async for row in iter_rows(tx, numbered):
             if await self._passes(row[1:], run):
                 await matches.add([row])
         if isinstance(found := await matches.finish(), list):
             found.sort()
         return await collect_rows(tx, ([row[1:] for row in batch] async for batch in read_batches(found)))
-
-
-async def _iter_rows(tx: Transaction, rows: WriteInput) -> AsyncIterator[Row]:
-    time_slice = TimeSlice(tx.ctx)
-    async for batch in read_batches(rows):
-        for row in batch:
-            if time_slice.is_over():
-                await time_slice.yield_now()
-            yield row

@@ -16,9 +16,8 @@ from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
 
-def make_aliases_distinct(tree: exp.Expression, plan_ctx: PlanContext) -> None:
+def make_aliases_distinct(tree: exp.Expression, tables: WriteTables, plan_ctx: PlanContext) -> None:
     """Rename the tables and the references to them in place. Raises 1052 for a reference that is ambiguous."""
-    tables = WriteTables(tree, plan_ctx)
     if len({node.alias_or_name.lower() for node in tables.nodes}) == len(tables.nodes):
         return
     namesakes = [node for node in tables.nodes if len(tables.list_named(node.alias_or_name)) > 1]

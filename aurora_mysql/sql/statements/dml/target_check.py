@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.trees import list_nodes
-from aurora_mysql.sql.statements.dml.write_tables import WriteTables
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables, split_insert_target
 
 
 def is_write_source(node: exp.Expression) -> bool:
@@ -15,6 +15,12 @@ def is_write_source(node: exp.Expression) -> bool:
     return isinstance(node, exp.Table) or (
         isinstance(node, exp.Subquery) and bool(node.alias and node.args.get("joins"))
     )
+
+
+def check_write_source(node: exp.Expression, verb: str, form: str) -> None:
+    """Raise 1288, or 1235 with the words `form`, unless `node` can be the first table of the statement `verb`."""
+    if not is_write_source(node):
+        raise mysql_error(ER.NON_UPDATABLE_TABLE, node.alias, verb) if node.alias else unsupported(form)
 
 
 def refuse_read_target(tree: exp.Expression, plan_ctx: PlanContext) -> None:
@@ -53,12 +59,11 @@ def is_read_by_subquery(table: exp.Table) -> bool:
     return False
 
 
-def check_deleted_names(tree: exp.Expression, plan_ctx: PlanContext) -> None:
+def check_deleted_names(tables: WriteTables, plan_ctx: PlanContext) -> None:
     """Check that each target of a multi-table DELETE names one of its tables. Raises 1046, 1066, 1109.
 
     MySQL looks for a name without a database only in the current one. A table of another database gives a warning.
     """
-    tables = WriteTables(tree, plan_ctx)
     for target in tables.deleted:
         node, database = tables.find_deleted(target), target.text("db") or plan_ctx.database
         error = mysql_error(ER.UNKNOWN_TABLE, target.name, "MULTI DELETE") if database else mysql_error(ER.NO_DB_ERROR)
@@ -77,9 +82,9 @@ def check_deleted_names(tree: exp.Expression, plan_ctx: PlanContext) -> None:
 
 def unqualify_inserted_columns(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     """Remove the table from the names in an INSERT's list of columns. Raises 1054 if it is not the target."""
-    for name in list(tree.this.expressions) if isinstance(tree.this, exp.Schema) else ():
+    target, names = split_insert_target(tree)
+    for name in list(names):
         if isinstance(name, exp.Column):
-            target = tree.this.this
             if name.table != target.name or name.db not in ("", target.db or plan_ctx.database):
                 raise mysql_error(ER.BAD_FIELD_ERROR, ".".join(part.name for part in name.parts), "field list")
             name.replace(name.this)

@@ -193,9 +193,13 @@ def _list_merged_tables(select: exp.Select) -> list[exp.Expression]:
     is_outer = any(join.side for join in _list_all_joins(select))
     if is_outer or any(contains_aggregate(item) or contains_window(item) for item in select.expressions):
         return []
-    return [
-        node for part in (select.args["from_"], *(select.args.get("joins") or ())) for node in list_tables(part.this)
-    ]
+    return list_sources(select)
+
+
+def list_sources(select: exp.Select) -> list[exp.Expression]:
+    """Return the tables of a query that has a FROM clause."""
+    parts = [select.args["from_"], *(select.args.get("joins") or ())]
+    return [node for part in parts for node in list_tables(part.this)]
 
 
 def _list_all_joins(select: exp.Select) -> list[exp.Join]:

@@ -27,7 +27,7 @@ from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes, poin
 from aurora_mysql.sql.statements.dml.target_check import is_read_by_subquery, is_write_source
 from aurora_mysql.sql.statements.dml.update import UpdatePlan
 from aurora_mysql.sql.statements.dml.view_definition import FlattenedView, flatten_view, list_merged_names
-from aurora_mysql.sql.statements.dml.write_tables import WriteTables, filter_stored_relations
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables, filter_stored_relations, split_insert_target
 
 
 def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
@@ -77,7 +77,7 @@ def add_view_checks(plan: Plan, changed: list[FlattenedView], plan_ctx: PlanCont
             plan.writer.view, plan.writer.hides_id = flat.name, _hides_id(flat, plan.table)
         if isinstance(plan, InsertPlan | UpdatePlan) and not flat.is_join:
             (table,) = flat.tables
-            writer = plan.writer if isinstance(plan, InsertPlan) else plan.by_alias[table.alias].writer
+            writer = plan.writer if isinstance(plan, InsertPlan) else plan.writers[table.alias]
             for view, condition in flat.checks:
                 check = use_table_name(condition.copy(), table.alias, table.name)
                 writer.add_view_check(f"{view.database}.{view.name}", check, plan_ctx)
@@ -112,7 +112,7 @@ def _find_written_table(flat: FlattenedView, assigned: list[exp.Column]) -> exp.
 
 
 def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
-    target, listed = (tree.this.this, tree.this.expressions) if isinstance(tree.this, exp.Schema) else (tree.this, [])
+    target, listed = split_insert_target(tree)
     if not filter_stored_relations(tree, [target]) or (view := _find_view(target, plan_ctx)) is None:
         return []
     names = Names(tree, plan_ctx)

@@ -1,4 +1,4 @@
-"""The tables that an UPDATE or DELETE names, and the expressions that read them."""
+"""The tables that a write names, and the expressions that read them."""
 
 from __future__ import annotations
 
@@ -25,6 +25,11 @@ def filter_stored_relations(tree: exp.Expression, nodes: Iterable[exp.Expression
         and not isinstance(node.args.get("this"), exp.JSONTable)
         and (not cte_names or node.db or node.name.lower() not in cte_names)
     ]
+
+
+def split_insert_target(insert: exp.Expression) -> tuple[exp.Table, list[exp.Expression]]:
+    """Return the table of an INSERT, and its list of columns."""
+    return (insert.this.this, insert.this.expressions) if isinstance(insert.this, exp.Schema) else (insert.this, [])
 
 
 class WriteTables:

@@ -41,7 +41,7 @@ from aurora_mysql.sql.run.row_runner import compute_waiting, run_stateful
 from aurora_mysql.sql.statements.select.locking import IS_INSERT_VALUE
 from aurora_mysql.sql.statements.select.planner import plan_select
 from aurora_mysql.sql.statements.select.side_effects import Effects, called_function
-from aurora_mysql.sql.statements.select.stateful_plan import begin_stateful
+from aurora_mysql.sql.statements.select.stateful_plan import begin_stateful, forbidding_writes
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import value_type
 
@@ -79,17 +79,14 @@ class ExecutionPrograms:
             run, has_zero_date=any(isinstance(row[at], ZeroDate) for at in self._reads if at < len(row))
         )
         inputs, run, warning_count = tuple(row[at] for at in positions), run._replace(params=()), len(run.ctx.warnings)
-        # A stored function must not modify the table that is being written.
-        run.ctx.call_stack.busy_tables.append((self._table.database, self._table.name))
         try:
-            if has_effects:
-                return (await run_stateful(program, run, inputs)).rows[0][0]
-            return await compute_waiting(program, inputs, run)
+            with forbidding_writes(run.ctx, [self._table]):
+                if has_effects:
+                    return (await run_stateful(program, run, inputs)).rows[0][0]
+                return await compute_waiting(program, inputs, run)
         except RestartInDuckDB:
             del run.ctx.warnings[warning_count:]
             raise
-        finally:
-            run.ctx.call_stack.busy_tables.pop()
 
     def _choose(self, run: Run, *, has_zero_date: bool) -> _Program:
         variables = (_describe_variable(run.ctx.user_variables.get(name)) for name in self._variables)

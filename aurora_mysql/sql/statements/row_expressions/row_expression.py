@@ -38,6 +38,7 @@ from aurora_mysql.sql.statements.row_expressions.compiled_expression import Comp
 from aurora_mysql.sql.statements.row_expressions.execution_programs import ExecutionPrograms
 from aurora_mysql.sql.statements.select.locking import IS_INSERT_VALUE
 from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.stateful_plan import forbidding_writes
 
 #: An expression keeps its programs for this many combinations of the literals that a program depends on.
 _MAX_VARIANTS = 16
@@ -53,6 +54,8 @@ class RowExpression:
         is_statement_constant: with the same literals, all rows of a statement get one value: NOW(), but not UUID().
         sets_insert_id: the expression is ``LAST_INSERT_ID(x)``, which stores its value in the session.
         pinned: the literals for whose other values the expression must be compiled again.
+        sized: the literals for whose other numbers of digits it must be.
+        needs_python: the row writer can never compute the value by itself.
     """
 
     def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext, *, may_query: bool = True) -> None:
@@ -64,6 +67,10 @@ class RowExpression:
         self.is_statement_constant = self.fast is not None and not self.sets_insert_id
         self._compiled = compiled = None if self.fast else try_compile_expression(node, table, plan_ctx)
         self.pinned = frozenset[int]()
+        self.sized = frozenset[int]() if compiled is None else compiled.sized
+        self.functions: Sequence[FunctionSite] = () if compiled is None else compiled.program.functions
+        has_program = compiled is not None and not compiled.program.needs_python
+        self.needs_python = self.sets_insert_id or not (self.is_literal or has_program)
         if compiled is not None:
             self.is_statement_constant = compiled.is_constant and not self.sets_insert_id
             self._variants = _Variants(node, table, plan_ctx, compiled) if compiled.pinned | compiled.sized else None
@@ -73,10 +80,8 @@ class RowExpression:
             self.pinned = self.literals
             if node.find(exp.Query, exp.Anonymous) is not None:
                 # Bind now, so that the statement records privileges for the tables and functions used.
-                bind_statement(
-                    _build_query(node.copy(), table, [None] * len(table.columns), plan_ctx.ctx),
-                    _make_nested_context(plan_ctx),
-                )
+                query = _build_query(node.copy(), table, [None] * len(table.columns), plan_ctx.ctx)
+                bind_statement(query, _make_nested_context(plan_ctx))
             if any(isinstance(plan_ctx.params[at], tuple) for at in self.literals):
                 plan_ctx.pin_literals(node)  # the syntax tree can't take another list
 
@@ -85,21 +90,6 @@ class RowExpression:
         """Return the expression only if it is `fast`, for a caller whose own query can compute the others."""
         expression = cls(node, table, plan_ctx, may_query=False)
         return None if expression.fast is None else expression
-
-    @property
-    def needs_python(self) -> bool:
-        """True if the row writer can never compute the value by itself."""
-        has_program = self._compiled is not None and not self._compiled.program.needs_python
-        return self.sets_insert_id or not (self.is_literal or has_program)
-
-    @property
-    def functions(self) -> Sequence[FunctionSite]:
-        return () if self._compiled is None else self._compiled.program.functions
-
-    @property
-    def sized(self) -> frozenset[int]:
-        """The literals for whose other numbers of digits the expression must be compiled again."""
-        return frozenset() if self._compiled is None else self._compiled.sized
 
     def describe(
         self, programs: list[_native.Program], execution: tuple[Sequence[Value], SessionContext] | None = None
@@ -131,18 +121,13 @@ class RowExpression:
     @cached_property
     def literals(self) -> frozenset[int]:
         """The parameter indexes of the expression's literals."""
-        return frozenset(PARAM.read(inner) for inner in list_nodes(self.node) if PARAM.is_on(inner))
+        return frozenset(map(PARAM.read, filter(PARAM.is_on, list_nodes(self.node))))
 
     @property
     def is_row_independent(self) -> bool:
         """True if the value depends on neither this row nor the statement's other rows."""
-        return not self.functions and not (
-            self.sets_insert_id or self.reads or self._reads_insert_id or self.assigns or self.node.find(exp.Query)
-        )
-
-    @property
-    def _reads_insert_id(self) -> bool:
-        return "last_insert_id" in map(call_name, list_nodes(self.node))
+        uses_insert_id = self.sets_insert_id or "last_insert_id" in map(call_name, list_nodes(self.node))
+        return not (self.functions or uses_insert_id or self.reads or self.assigns or self.node.find(exp.Query))
 
     def begin_execution(self, *, is_shared: bool) -> ExecutionPrograms | None:
         """Return the `programs` for the rows of one execution, if the expression has no program for all executions."""
@@ -206,12 +191,8 @@ class RowExpression:
         plan_ctx = replace(make_runtime_context(self._services, ctx), stores_values=True)
         IS_INSERT_VALUE.set(query, True)
         plan = plan_select(query, plan_ctx, for_write=node.find(exp.Table) is not None)
-        # A stored function must not modify the table that is being written.
-        ctx.call_stack.busy_tables.append((self._table.database, self._table.name))
-        try:
+        with forbidding_writes(ctx, [self._table]):
             result = await plan.run(ctx, tx, ())
-        finally:
-            ctx.call_stack.busy_tables.pop()
         assert isinstance(result, ResultSet) and isinstance(result.rows, list)
         value = result.rows[0][0]
         return int(value) if isinstance(value, bool) else value

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
+from weakref import WeakValueDictionary
 
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, needs_collation_key, quote
 from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, ColumnType, ForeignKey, Index, Table
+from aurora_mysql.catalog.type_names import BINARY_TYPES
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
 from aurora_mysql.catalog.values.multi_valued import describe_element_type, is_multi_valued
 from aurora_mysql.catalog.values.wide_decimal import is_wide
@@ -33,8 +36,9 @@ from aurora_mysql.sql.statements.row_writer.foreign_keys import list_children
 from aurora_mysql.sql.statements.row_writer.table_writer import VIEW_ERRORS, TableWriter
 
 _ACTIONS: dict[str, writes.ReferentialAction] = {"CASCADE": "Cascade", "SET NULL": "SetNull"}
-_BINARY_TYPES = ("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob")
 _CHARACTER_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
+#: The layouts that some plan still uses, by all that they depend on.
+_LAYOUTS: WeakValueDictionary[Hashable, Layout] = WeakValueDictionary()
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,64 +52,98 @@ class Lookup:
 
 
 class TableDescription:
-    """A table as the sessions with some settings write it. The lists hold what the writer's requests refer to."""
+    """A table as the sessions with some settings write it through one `TableWriter`."""
 
     def __init__(self, writer: TableWriter, ctx: SessionContext) -> None:
-        self._table, self._related = writer.table, writer.related
-        catalog = track_lookups(writer.engine.catalog_of(ctx), writer.dependencies)
-        self._code, self._programs = Assembler(0, ctx.settings.tzinfo), list[_native.Program]()
-        self._postpones = ctx.postponed_keys is not None
-        self._logged_actions = writer.logged_actions
-        self.normalizers: list[Callable[[Row], Key]] = []
-        self.lookups: list[Lookup] = []
         table = writer.table
-        initial = [writer.get_initial_value(column, ctx.settings) for column in writer.columns]
-        self.children = () if table.temporary else list_children(catalog, ctx, table)
-        indexed = {name.lower() for index in table.indexes for name in index.columns}
+        self.layout = layout = _find_layout(writer, ctx)
+        writer.related.update(layout.related)
+        programs: list[_native.Program] = []
+        initial: list[Value] = [None] * len(table.columns)
+        generated = dict(writer.generated)
+        columns: list[writes.Column] = []
+        for at, column in enumerate(writer.columns):
+            initial[at], default = writer.describe_default(column, ctx.settings, programs)
+            described: writes.Column = {
+                "storage": layout.storages[at],
+                "is_nullable": column.nullable,
+                "is_indexed": column.name.lower() in layout.indexed,
+                "default": default,
+                "generated": generated[at].describe(programs) if at in generated else None,
+                "has_update_time": column.on_update is not None,
+            }
+            columns.append(described)
         auto = None
         if writer.auto is not None and writer.auto_position is not None:
             auto = writer.auto_position, max_auto_increment(writer.auto)
         definition: writes.Definition = {
-            "identity": self._describe_identity(table),
-            "columns": [
-                {
-                    "storage": describe_storage(column.type, ctx.settings),
-                    "is_nullable": column.nullable,
-                    "is_indexed": column.name.lower() in indexed,
-                    "default": writer.describe_default(column, is_exact, self._programs),
-                    "generated": next((e.describe(self._programs) for p, e in writer.generated if p == at), None),
-                    "has_update_time": column.on_update is not None,
-                }
-                for at, (column, (_, is_exact)) in enumerate(zip(writer.columns, initial, strict=True))
-            ],
+            "identity": layout.identity,
+            "columns": columns,
             "has_hidden_key": table.key_columns == (HIDDEN_KEY,),
             "auto_increment": auto,
-            "unique": list(map(self._describe_unique, writer.claimed)),
+            "unique": layout.unique,
             "checks": [
                 {
-                    "condition": condition.describe(self._programs),
+                    "condition": condition.describe(programs),
                     "accepts_null": errno not in VIEW_ERRORS,
                     "is_for_replaced_row": errno == ER.REPLACE_INACCESSIBLE_ROWS,
                 }
                 for _, errno, condition in writer.checks
             ],
-            "parents": [
-                self._describe_parent(key, catalog.table(key.ref_database, key.ref_table)) for key in table.foreign_keys
-            ],
-            "children": [self._describe_child(*child) for child in self.children],
+            "parents": layout.parent_keys,
+            "children": layout.child_keys,
             "triggers": writer.triggers.list_events(),
         }
-        values = (*[value for value, _ in initial], *[None] * (len(table.columns) - len(initial)))
-        self._arguments = json.dumps(definition), self._code.finish().native, self._programs, values
+        self._arguments = json.dumps(definition), layout.program, programs, tuple(initial)
         self.native = self.copy_native()
-        del self._code
 
     def copy_native(self) -> _native.TableDescription:
         """Return a new native description. Each foreign key gets its own, so that they form no reference cycle."""
         return _native.TableDescription(*self._arguments)
 
+
+def _find_layout(writer: TableWriter, ctx: SessionContext) -> Layout:
+    table = writer.table
+    catalog = track_lookups(writer.engine.catalog_of(ctx), writer.dependencies)
+    children = () if table.temporary else list_children(catalog, ctx, table)
+    parents = [catalog.table(key.ref_database, key.ref_table) for key in table.foreign_keys]
+    definitions = tuple(map(id, chain((table,), parents, *children)))
+    key = definitions, ctx.settings, ctx.postponed_keys is None, frozenset(writer.logged_actions)
+    if (layout := _LAYOUTS.get(key)) is None:
+        layout = _LAYOUTS[key] = Layout(writer, parents, children, ctx)
+    return layout
+
+
+class Layout:
+    """The keys and column types of a table, which its plans share. Requests refer to the lists' items by number."""
+
+    def __init__(
+        self,
+        writer: TableWriter,
+        parents: Sequence[Table | None],
+        children: Sequence[tuple[Table, ForeignKey]],
+        ctx: SessionContext,
+    ) -> None:
+        self._table = table = writer.table
+        self._parents = parents  # No other object may get the id of a definition in the key of `_LAYOUTS`.
+        self._code = Assembler(0, ctx.settings.tzinfo)
+        self._postpones = ctx.postponed_keys is not None
+        self._logged_actions = writer.logged_actions
+        self.children = children
+        self.related: dict[int, Table] = {}
+        self.normalizers: list[Callable[[Row], Key]] = []
+        self.lookups: list[Lookup] = []
+        self.storages = [describe_storage(column.type, ctx.settings) for column in writer.columns]
+        self.indexed = {name.lower() for index in table.indexes for name in index.columns}
+        self.identity = self._describe_identity(table)
+        self.unique = list(map(self._describe_unique, writer.claimed))
+        self.parent_keys = list(map(self._describe_parent, table.foreign_keys, parents))
+        self.child_keys = [self._describe_child(*child) for child in children]
+        self.program = self._code.finish().native
+        del self._code
+
     def _describe_identity(self, table: Table) -> writes.Identity:
-        self._related[table.id] = table
+        self.related[table.id] = table
         return {"id": table.id, "key": self._describe_key(table, table.key_columns)}
 
     def _describe_key(self, table: Table, names: Sequence[str], index: Index | None = None) -> writes.Key:
@@ -266,7 +304,7 @@ def describe_storage(declared: ColumnType, settings: SessionSettings) -> writes.
     elif name in _CHARACTER_TYPES and (max_byte := MAX_BYTES.get(declared.charset or "")):
         counts_chars, trims = name not in TEXT_BYTES, name == "char"
         storage = {"Text": {"max_length": length, "counts_chars": counts_chars, "max_byte": max_byte, "trims": trims}}
-    elif name in _BINARY_TYPES:
+    elif name in BINARY_TYPES:
         storage = {"Bytes": {"min_length": length if name == "binary" else 0, "max_length": length}}
     elif name == "year":
         storage = {"Int": {"min": 1901, "max": 2155}}

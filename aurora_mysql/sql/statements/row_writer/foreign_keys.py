@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
@@ -25,10 +25,6 @@ class ForeignKeyError(MySQLError):
     key: ForeignKey
     values: tuple[Value, ...]
     is_too_deep = False
-
-
-def _get_values(table: Table, columns: Sequence[str], row: Row) -> tuple[Value, ...]:
-    return tuple(row[table.position[c.lower()]] for c in columns)
 
 
 def checks_parents(ctx: SessionContext) -> bool:
@@ -60,55 +56,40 @@ def list_unread_columns(catalog: Catalog, written: Table, table: Table) -> set[s
     return {column.name for column in table.columns if column.name.lower() not in needed}
 
 
-def build_orphan_error(catalog: Catalog, ctx: SessionContext, child: Table, fk: ForeignKey, row: Row) -> MySQLError:
-    """Build error 1452 or 1216 for a `row` of `child` that has no parent."""
-    parents = [(key.ref_database, key.ref_table) for key in child.foreign_keys]
-    if not _may_see(catalog, ctx, parents):
-        return mysql_error(ER.NO_REFERENCED_ROW)
-    return _build_error(ER.NO_REFERENCED_ROW_2, child, fk, _get_values(child, fk.columns, row))
+def describe_violation(child: Table, fk: ForeignKey, table: Table, row: Row, *, is_orphan: bool) -> PostponedKey:
+    """Describe a violation by a `row` of `table`, which is the child if it `is_orphan`, and otherwise the parent."""
+    values = tuple(row[table.position[name.lower()]] for name in (fk.columns if is_orphan else fk.ref_columns))
+    return PostponedKey(child, fk, values, is_orphan)
 
 
-def build_referenced_error(
-    catalog: Catalog,
-    ctx: SessionContext,
-    parent: Table,
-    row: Row,
-    child: Table,
-    fk: ForeignKey,
-    *,
-    is_too_deep: bool = False,
+def build_error(
+    catalog: Catalog, ctx: SessionContext, violation: PostponedKey, *, is_too_deep: bool = False
 ) -> MySQLError:
-    """Build error 1451 or 1217 for a `row` of `parent` that `child` references."""
-    children = catalog.referencing.get((fk.ref_database, fk.ref_table), ())
-    if not _may_see(catalog, ctx, [(other.database, other.name) for other, _ in children]):
-        return mysql_error(ER.ROW_IS_REFERENCED)
-    error = _build_error(ER.ROW_IS_REFERENCED_2, child, fk, _get_values(parent, fk.ref_columns, row))
-    error.is_too_deep = is_too_deep
-    return error
-
-
-def postpone(ctx: SessionContext, child: Table, fk: ForeignKey, table: Table, row: Row, *, is_orphan: bool) -> None:
-    """Record a violation by a `row` of `table`, which is the child if it `is_orphan`, and otherwise the parent."""
-    assert ctx.postponed_keys is not None
-    values = _get_values(table, fk.columns if is_orphan else fk.ref_columns, row)
-    ctx.postponed_keys.append(PostponedKey(child, fk, values, is_orphan))
+    """Build error 1452 or 1216 for a row that has no parent, and 1451 or 1217 for one that a child references."""
+    child, fk, _, is_orphan = violation
+    if is_orphan:
+        tables = [(key.ref_database, key.ref_table) for key in child.foreign_keys]
+    else:
+        tables = [(one.database, one.name) for one, _ in catalog.referencing.get((fk.ref_database, fk.ref_table), ())]
+    return _build_error(catalog, ctx, violation, tables, is_too_deep)
 
 
 def build_postponed_error(catalog: Catalog, ctx: SessionContext, violation: PostponedKey) -> MySQLError:
+    child, fk, _, is_orphan = violation
+    other = (fk.ref_database, fk.ref_table) if is_orphan else (child.database, child.name)
+    return _build_error(catalog, ctx, violation, [other], is_too_deep=False)
+
+
+def _build_error(
+    catalog: Catalog, ctx: SessionContext, violation: PostponedKey, tables: list[tuple[str, str]], is_too_deep: bool
+) -> MySQLError:
+    """Build an error that has details only if the user has some privilege on all `tables`."""
     child, fk, values, is_orphan = violation
-    if not _may_see(catalog, ctx, [(fk.ref_database, fk.ref_table) if is_orphan else (child.database, child.name)]):
-        return mysql_error(ER.NO_REFERENCED_ROW if is_orphan else ER.ROW_IS_REFERENCED)
-    return _build_error(ER.NO_REFERENCED_ROW_2 if is_orphan else ER.ROW_IS_REFERENCED_2, child, fk, values)
-
-
-def _may_see(catalog: Catalog, ctx: SessionContext, tables: Iterable[tuple[str, str]]) -> bool:
-    """Return whether the user has some privilege on all tables, and so gets the details of an error."""
     accounts = accounts_of(catalog, ctx)
-    return all(has_privilege(catalog, accounts, ANY_TABLE_PRIVILEGE, *table) for table in tables)
-
-
-def _build_error(errno: int, child: Table, fk: ForeignKey, values: tuple[Value, ...]) -> ForeignKeyError:
-    plain = mysql_error(errno, format_foreign_key(child, fk))
-    error = ForeignKeyError(errno, plain.sqlstate, plain.message)
+    if not all(has_privilege(catalog, accounts, ANY_TABLE_PRIVILEGE, *table) for table in tables):
+        return mysql_error(ER.NO_REFERENCED_ROW if is_orphan else ER.ROW_IS_REFERENCED)
+    plain = mysql_error(ER.NO_REFERENCED_ROW_2 if is_orphan else ER.ROW_IS_REFERENCED_2, format_foreign_key(child, fk))
+    error = ForeignKeyError(plain.errno, plain.sqlstate, plain.message)
     error.child, error.key, error.values = child, fk, values
+    error.is_too_deep = is_too_deep
     return error

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
 import duckdb
@@ -69,11 +69,7 @@ async def find_and_lock_rows(
         try:
             relations = await load_system_tables(query.relations, ctx, services)
             is_large = await _is_large_table(query.targets[0].table, tx) or has_wide_rows(tx, query.tables)
-            read = query_for_write if is_large else _query_rows
-            find = partial(
-                read, tx, query.sql, tables=query.tables, latest=True, relations=relations, order=query.sort_positions
-            )
-            rows = await calls.run_until_resolved(params, find)
+            rows = await calls.run_until_resolved(params, partial(_query_rows, query, tx, relations, is_large))
         except duckdb.InterruptException:
             raise mysql_error(ER.QUERY_INTERRUPTED) from None
         except duckdb.Error as error:
@@ -95,17 +91,13 @@ async def find_and_lock_rows(
 
 
 async def _query_rows(
-    tx: Transaction,
-    sql: str,
-    params: Sequence[Value],
-    *,
-    tables: Sequence[Table],
-    latest: bool,
-    relations: Mapping[str, pa.Table] | None,
-    order: Sequence[int],
+    query: TargetQuery, tx: Transaction, relations: Mapping[str, pa.Table] | None, is_large: bool, values: list[Value]
 ) -> WriteInput:
-    """Return the rows of a small table without the setup cost of Arrow. A join can still find very many."""
-    stream = await query_stream(tx, sql, params, tables=tables, latest=latest, relations=relations)
+    """Return the query's rows, for a small table without the setup cost of Arrow. A join can still find very many."""
+    sql, tables, order = query.sql, query.tables, query.sort_positions
+    if is_large:
+        return await query_for_write(tx, sql, values, tables=tables, latest=True, relations=relations, order=order)
+    stream = await query_stream(tx, sql, values, tables=tables, latest=True, relations=relations)
     return await collect_rows(tx, stream, order)
 
 
@@ -145,21 +137,23 @@ def _list_keys(target: Target, rows: Sequence[Row]) -> list[KeyValues]:
 
 async def _verify_all(targets: Sequence[Target], rows: WriteInput, tx: Transaction, mode: LockMode) -> bool:
     """Lock the rows, and return True if all are unchanged since they were read."""
-    is_stable, time_slice = True, TimeSlice(tx.ctx)
+    is_stable = True
+    async for row in iter_rows(tx, rows):
+        for target in targets:
+            width = len(target.table.columns)
+            image = tuple(row[target.start : target.start + width])
+            key = tuple(image[at] for at in target.table.key_positions)
+            if None not in key:  # An outer join may have found no row.
+                current = await get_for_update(tx, target.table, key, mode=mode)
+                is_stable = is_stable and current is not None and tuple(current[:width]) == image
+    return is_stable
+
+
+async def iter_rows(tx: Transaction, rows: WriteInput) -> AsyncIterator[Row]:
+    """Yield the rows, and let other sessions run between them."""
+    time_slice = TimeSlice(tx.ctx)
     async for batch in read_batches(rows):
         for row in batch:
             if time_slice.is_over():
                 await time_slice.yield_now()
-            for target in targets:
-                is_stable = await _lock_and_verify(target.table, row[target.start :], tx, mode) and is_stable
-    return is_stable
-
-
-async def _lock_and_verify(table: Table, image: Row, tx: Transaction, mode: LockMode) -> bool:
-    """Lock the row and return True if it is unchanged since it was read."""
-    width = len(table.columns)
-    key = tuple(image[p] for p in table.key_positions)
-    if None in key:
-        return True  # unmatched row of an outer join
-    current = await get_for_update(tx, table, key, mode=mode)
-    return current is not None and tuple(current[:width]) == tuple(image[:width])
+            yield row

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import islice
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.core import _native
@@ -36,10 +37,8 @@ class Assignment:
 
     @property
     def needs_python(self) -> bool:
-        is_native = (
-            not self.source.needs_python if isinstance(self.source, RowExpression) else not callable(self.source)
-        )
-        return self.sets_insert_id or not is_native
+        source = self.source
+        return self.sets_insert_id or (source.needs_python if isinstance(source, RowExpression) else callable(source))
 
 
 @dataclass(eq=False)
@@ -72,7 +71,7 @@ class WritePlan:
 
     def __post_init__(self) -> None:
         if self.writer.checks_postgresql_types:
-            refuse_unchecked([*self.targets, *(self.writer.columns[one.position] for one in self.assignments or ())])
+            refuse_unchecked([*self.targets, *[self.writer.columns[one.position] for one in self.assignments or ()]])
             if self.inserts:
                 refuse_unchecked(one for one in self.writer.columns if one.postgresql and one.postgresql.needs_value)
 
@@ -86,8 +85,8 @@ class WritePlan:
         given = [Assignment(position, at) for at, position in enumerate(self.positions)]
         return [*(self.assignments or ()), *given, *[one for row in self.new_rows for one in row]]
 
-    def list_expressions(self) -> Iterator[RowExpression]:
-        return (one.source for one in self.calls if isinstance(one.source, RowExpression))
+    def list_expressions(self) -> list[RowExpression]:
+        return [one.source for one in self.calls if isinstance(one.source, RowExpression)]
 
     @cached_property
     def functions(self) -> list[FunctionSite]:
@@ -125,13 +124,14 @@ class WritePlan:
                 return {"Literal": min(source.literals)} if source.literals else {"Constant": len(constants) - 1}
             return {"Computed": source.describe(programs, None if params is None else (params, ctx))}
 
-        calls: Iterator[writes.Assignment] = (
+        described: list[writes.Assignment] = [
             {"position": one.position, "source": describe_source(one), "call": at} for at, one in enumerate(self.calls)
-        )
+        ]
+        calls = iter(described)
         rules: writes.Rules = {
-            "assignments": None if self.assignments is None else [next(calls) for _ in self.assignments],
-            "given": [next(calls) for _ in self.targets],
-            "new_rows": self._merge_choices([[next(calls) for _ in row] for row in self.new_rows]),
+            "assignments": None if self.assignments is None else list(islice(calls, len(self.assignments))),
+            "given": list(islice(calls, len(self.targets))),
+            "new_rows": self._merge_choices([list(islice(calls, len(row))) for row in self.new_rows]),
             "omitted": sorted(set(range(len(self.writer.columns))).difference(self.positions)),
             "is_replace": self.replace,
             "zero_generates_id": ctx.settings.zero_generates_id,

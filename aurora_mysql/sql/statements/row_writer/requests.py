@@ -25,6 +25,7 @@ from aurora_mysql.engine.transaction.write_input import WriteInput, read_all_bat
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.python_functions import Run
+from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
@@ -298,7 +299,7 @@ class RowWriter:
     # -- rows that the row store can't find ---------------------------------------------------------------------------
 
     async def _on_normalize(self, writer: TableWriter, call: int, values: Row) -> Rows:
-        return [describe_table(writer, self.ctx).normalizers[call](values)]
+        return [describe_table(writer, self.ctx).layout.normalizers[call](values)]
 
     async def _prepare_lookup(self, table: Table) -> BatchedLookups:
         """Wait for the row store if the statement is large. Through a cascade, it can be so with few input rows."""
@@ -315,7 +316,7 @@ class RowWriter:
 
     def _list_lookups(self, table: Table) -> Sequence[Lookup]:
         writer = self.writer if table.id == self.writer.table.id else self.writer.get_child(table.id, self.ctx)
-        return describe_table(writer, self.ctx).lookups
+        return describe_table(writer, self.ctx).layout.lookups
 
     async def _predict(self, operation: Operation, inputs: Inputs) -> Images:
         """Return the rows that an operation will probably replace, and those that it will write."""
@@ -345,7 +346,7 @@ class RowWriter:
             return [(None,)]
 
     async def _on_find(self, writer: TableWriter, call: int, values: Row) -> Rows:
-        lookup = describe_table(writer, self.ctx).lookups[call]
+        lookup = describe_table(writer, self.ctx).layout.lookups[call]
         search, batches = lookup.search, await self._prepare_lookup(lookup.search.table)
         if search.index is not None and search.index.kind == UNIQUE_MULTI_VALUED:
             return await find_by_element(self.tx, search.table, lookup.positions[0], values)
@@ -365,7 +366,7 @@ class RowWriter:
 
     async def _on_find_children(self, parent: TableWriter, call: int, depth: int, values: Row, new_values: Row) -> Rows:
         """Return the first batch of a row's children. An empty row at its end says that there may be more."""
-        lookup = describe_table(parent, self.ctx).lookups[call]
+        lookup = describe_table(parent, self.ctx).layout.lookups[call]
         search, batches = lookup.search, await self._prepare_lookup(lookup.search.table)
         found = await batches.find_children(lookup, depth, values, from_any_table=self._wants_children)
         if found is not None:
@@ -451,11 +452,9 @@ class RowWriter:
         return await self._convert(writer, writer.auto_position, value, number)
 
     async def _on_store_cascaded(self, parent: TableWriter, number: int, parent_row: Row, row: Row) -> Rows:
-        child, key = describe_table(parent, self.ctx).children[number]
-        error = foreign_keys.build_referenced_error(
-            parent.engine.catalog_of(self.ctx), self.ctx, parent.table, parent_row, child, key
-        )
-        return [cascaded_rows.store_values(parent.table, child, key, row, error)]
+        violation = self._describe_referenced(parent, number, parent_row)
+        error = foreign_keys.build_error(parent.engine.catalog_of(self.ctx), self.ctx, violation)
+        return [cascaded_rows.store_values(parent.table, violation.child, violation.key, row, error)]
 
     async def _on_replace_null(self, writer: TableWriter, position: int) -> Rows:
         return [(writer.resolve_null(writer.columns[position], self.ctx, lenient=self._is_lenient),)]
@@ -493,29 +492,33 @@ class RowWriter:
     async def _on_refuse_cascaded_duplicate(
         self, parent: TableWriter, number: int, unique: int, parent_row: Row, row: Row
     ) -> NoReturn:
-        child, _ = describe_table(parent, self.ctx).children[number]
-        raise cascaded_rows.build_duplicate_error(
-            parent.table, parent_row, child, parent.get_child(child.id, self.ctx).claimed[unique], row
-        )
+        child, _ = describe_table(parent, self.ctx).layout.children[number]
+        index = parent.get_child(child.id, self.ctx).claimed[unique]
+        raise cascaded_rows.build_duplicate_error(parent.table, parent_row, child, index, row)
+
+    def _describe_orphan(self, writer: TableWriter, number: int, row: Row) -> PostponedKey:
+        table = writer.table
+        return foreign_keys.describe_violation(table, table.foreign_keys[number], table, row, is_orphan=True)
+
+    def _describe_referenced(self, parent: TableWriter, number: int, row: Row) -> PostponedKey:
+        child, key = describe_table(parent, self.ctx).layout.children[number]
+        return foreign_keys.describe_violation(child, key, parent.table, row, is_orphan=False)
 
     async def _on_postpone_orphan(self, writer: TableWriter, number: int, row: Row) -> None:
-        table = writer.table
-        foreign_keys.postpone(self.ctx, table, table.foreign_keys[number], table, row, is_orphan=True)
+        assert self.ctx.postponed_keys is not None
+        self.ctx.postponed_keys.append(self._describe_orphan(writer, number, row))
 
     async def _on_postpone_referenced(self, parent: TableWriter, number: int, row: Row) -> None:
-        child, key = describe_table(parent, self.ctx).children[number]
-        foreign_keys.postpone(self.ctx, child, key, parent.table, row, is_orphan=False)
+        assert self.ctx.postponed_keys is not None
+        self.ctx.postponed_keys.append(self._describe_referenced(parent, number, row))
 
     async def _on_refuse_orphan(self, writer: TableWriter, number: int, row: Row) -> NoReturn:
-        key = writer.table.foreign_keys[number]
-        raise foreign_keys.build_orphan_error(writer.engine.catalog, self.ctx, writer.table, key, row)
+        raise foreign_keys.build_error(writer.engine.catalog, self.ctx, self._describe_orphan(writer, number, row))
 
     async def _on_refuse_referenced(self, parent: TableWriter, number: int, is_too_deep: int, row: Row) -> NoReturn:
-        child, key = describe_table(parent, self.ctx).children[number]
+        violation = self._describe_referenced(parent, number, row)
         catalog = parent.engine.catalog_of(self.ctx)
-        raise foreign_keys.build_referenced_error(
-            catalog, self.ctx, parent.table, row, child, key, is_too_deep=bool(is_too_deep)
-        )
+        raise foreign_keys.build_error(catalog, self.ctx, violation, is_too_deep=bool(is_too_deep))
 
     async def _on_refuse_outside_view(self, _: TableWriter, number: int) -> NoReturn:
         raise mysql_error(ER.VIEW_CHECK_FAILED, self.plan.view_checks[number][0])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.values.text_format import format_double
+from aurora_mysql.core.programs.writes import Operation
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS
 from aurora_mysql.engine.transaction.locking import try_lock_whole_table
@@ -51,23 +52,21 @@ class RowInserter(RowWriter):
 
     async def insert_values(self, literals: Inputs) -> None:
         """Insert the plan's `new_rows` once for each list of literals."""
-        await self.prepare(len(literals) * len(self.plan.new_rows))
-        await self._try_lock_table(literals)
-        await self.run("insert_values", literals)
+        await self._prepare_and_run("insert_values", literals, len(literals) * len(self.plan.new_rows))
 
     async def insert_rows(self, inputs: Inputs) -> None:
         """Insert rows that have a value or DEFAULT for each of the plan's `targets`."""
-        await self.prepare(len(inputs))
-        await self._try_lock_table(inputs)
-        await self.run("insert", inputs)
+        await self._prepare_and_run("insert", inputs, len(inputs))
 
-    async def _try_lock_table(self, inputs: Inputs) -> None:
-        """Lock the table at once if the statement's rows alone would escalate its locks."""
+    async def _prepare_and_run(self, operation: Operation, inputs: Inputs, row_count: int) -> None:
+        await self.prepare(row_count)
+        # Lock the table at once if the statement's rows alone would escalate its locks.
         is_large = max(len(inputs), self._expected_rows) > ESCALATION_LOCKS
         may_repeat_rows = self.plan.replace or self.plan.ignore or self.plan.assignments is not None
         if is_large and not (may_repeat_rows or self.writer.triggers or self.writer.table.temporary):
             await self.tx.use_table(self.writer.table)
             try_lock_whole_table(self.tx, self.writer.table)
+        await self.run(operation, inputs)
 
     def build_result(self) -> Ok:
         ctx, first_id = self.ctx, self.counts.first_id

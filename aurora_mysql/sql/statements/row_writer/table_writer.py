@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -16,11 +16,11 @@ from aurora_mysql.catalog.values.implicit_default import implicit_default, repla
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.core import _native
 from aurora_mysql.core.programs import writes
-from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, ProgramError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
+from aurora_mysql.sql.bind.clauses.from_clause import partition_condition
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -88,15 +88,14 @@ class TableWriter:
         self._children: dict[int, TableWriter] = {}
         #: The cache of `describe_table`.
         self.descriptions: dict[tuple[SessionSettings, bool], Any] = {}
-        self.columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
+        self.columns = tuple([c for c in table.columns if c.name != HIDDEN_KEY])
         self.auto = table.auto_increment_column
         self.auto_position = None if self.auto is None else table.position[self.auto.name.lower()]
         self.unique = table.unique_indexes
         #: The indexes whose values the row writer claims, in the order of their numbers.
-        self.claimed = (*self.unique, *(index for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED))
+        self.claimed = (*self.unique, *[index for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED])
         #: The day that SET TIMESTAMP has fixed and the converters for it, by (settings, lenient).
         self._converters: dict[tuple[SessionSettings, bool], tuple[dt.date | None, list[Converter]]] = {}
-        self._normalizers: dict[str, Callable[[Sequence[Value]], Key]] = {}
         self._defaults: dict[str, Value] = {}
         self._default_expressions: dict[str, RowExpression] = {}
         #: CHECK constraints, and the CHECK OPTIONs (error 1369) of the views that the statement writes through.
@@ -145,26 +144,24 @@ class TableWriter:
             child.related, self._children[table_id] = self.related, child
         return self._children[table_id]
 
-    def get_initial_value(self, column: Column, settings: SessionSettings) -> tuple[Value, bool]:
-        """Return the stored value that a column has before it is assigned, and whether that is its default."""
+    def describe_default(
+        self, column: Column, settings: SessionSettings, programs: list[_native.Program]
+    ) -> tuple[Value, writes.DefaultValue]:
+        """Return the stored value that a column has before it is assigned, and the row writer's `DefaultValue`."""
         if column.name in self._defaults and not column.auto_increment:
             warnings: list[object] = []
             convert = converter(column, strict=True, zone=settings.tzinfo, dates=ANY_DATE)
             with suppress(MySQLError):  # each row that needs the default reports the error
                 value = convert(self._defaults[column.name], 1, lambda *warning: warnings.append(warning))
-                return value, not warnings and not isinstance(value, ZeroDate)
-        is_exact = column.default is None and not self.is_required(column)
+                return value, {"Computed": PYTHON_ONLY} if warnings or isinstance(value, ZeroDate) else "Initial"
         has_value = column.auto_increment or not (column.nullable or column.type.name in GEOMETRY_TYPES)
-        return implicit_default(column) if has_value and column.generated is None else None, is_exact
-
-    def describe_default(
-        self, column: Column, is_initial: bool, programs: list[_native.Program]
-    ) -> writes.DefaultValue:
-        """Return the row writer's `DefaultValue`."""
-        if is_initial or self.is_required(column):
-            return "Initial" if is_initial else "Missing"
+        value = implicit_default(column) if has_value and column.generated is None else None
+        if self.is_required(column):
+            return value, "Missing"
+        if column.default is None:
+            return value, "Initial"
         expression = self._default_expressions.get(column.name)
-        return {"Computed": PYTHON_ONLY if expression is None else expression.describe(programs)}
+        return value, {"Computed": PYTHON_ONLY if expression is None else expression.describe(programs)}
 
     def get_converters(self, ctx: SessionContext, *, lenient: bool = False) -> list[Converter]:
         key = (ctx.settings, lenient)
@@ -227,14 +224,6 @@ class TableWriter:
     def get_index_values(self, index: Index, row: Row) -> list[Value]:
         return [row[self.table.position[name.lower()]] for name in index.columns]
 
-    def normalize(self, index: Index, values: Sequence[Value]) -> Key:
-        """Return the key under which stored values of a unique index are locked."""
-        if index.name not in self._normalizers:
-            self._normalizers[index.name] = make_normalizer(self.table, index.columns)
-        return self._normalizers[index.name](
-            values if index is self.table.key_index else index.truncate_to_prefixes(values)
-        )
-
     async def check(self, number: int, row: Row, ctx: SessionContext, tx: Transaction) -> None:
         """Raise 3819 if a CHECK is false (NULL passes), 1369 if a view excludes the row, 1526 if no partition fits."""
         name, errno, expression = self.checks[number]
@@ -247,19 +236,17 @@ class TableWriter:
     def add_view_check(self, view: str, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, the CHECK OPTION of `view` ("database.name")."""
         position = sum(errno == ER.VIEW_CHECK_FAILED for _, errno, _ in self.checks)  # the views come before the table
-        self.checks.insert(
-            position, (view, ER.VIEW_CHECK_FAILED, RowExpression(condition.copy(), self.table, plan_ctx))
-        )
+        self.checks.insert(position, (view, ER.VIEW_CHECK_FAILED, RowExpression(condition, self.table, plan_ctx)))
 
     def add_replace_check(self, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every row that REPLACE deletes to satisfy `condition`, which selects the rows of a view."""
         self.checks.append(("", ER.REPLACE_INACCESSIBLE_ROWS, RowExpression(condition, self.table, plan_ctx)))
 
-    def add_partition_check(self, condition: Node, plan_ctx: PlanContext) -> None:
-        """Require every written row to satisfy `condition`, which selects the partitions that the statement names."""
-        self.checks.append(
-            ("", ER.ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET, RowExpression(condition, self.table, plan_ctx))
-        )
+    def restrict_to_partitions(self, target: Node, plan_ctx: PlanContext) -> None:
+        """Require every written row to be in the partitions that the statement's `target` names, if it names any."""
+        if (partition := target.args.get("partition")) is not None:
+            condition = RowExpression(partition_condition(self.table, partition), self.table, plan_ctx)
+            self.checks.append(("", ER.ROW_DOES_NOT_MATCH_GIVEN_PARTITION_SET, condition))
 
     def enforce_not_null(self, row: Sequence[Value], ctx: SessionContext, *, lenient: bool) -> Row:
         """Apply :meth:`resolve_null` to each NULL in a NOT NULL column. Raises 1048."""
@@ -294,15 +281,10 @@ class TableWriter:
         if is_same_row(old, new):
             return new
         row = list(new)
-        for position, now in self.iter_on_update_values(assigned, ctx):
-            row[position] = now
-        return tuple(row)
-
-    def iter_on_update_values(self, assigned: Collection[int], ctx: SessionContext) -> Iterator[tuple[int, Value]]:
-        """Yield (position, value) for each ON UPDATE CURRENT_TIMESTAMP column that is not in `assigned`."""
         for position, column in enumerate(self.columns):
             if column.on_update is not None and position not in assigned:
-                yield position, _current_time(column, ctx)
+                row[position] = _current_time(column, ctx)
+        return tuple(row)
 
 
 def _current_time(column: Column, ctx: SessionContext) -> Value:

@@ -17,7 +17,7 @@ def counts_all_rows(ast: exp.Expression) -> bool:
     """Return True if the query, or the first SELECT in its parentheses and set operations, has SQL_CALC_FOUND_ROWS."""
     while isinstance(ast, exp.SetOperation | exp.Subquery):
         ast = ast.this
-    return any(str(modifier).upper() == "SQL_CALC_FOUND_ROWS" for modifier in ast.args.get("operation_modifiers") or [])
+    return "SQL_CALC_FOUND_ROWS" in map(str.upper, map(str, ast.args.get("operation_modifiers") or ()))
 
 
 def check_into(names: Sequence[str], width: int) -> None:

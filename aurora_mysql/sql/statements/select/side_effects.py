@@ -52,7 +52,7 @@ def called_function(node: exp.Expression, plan_ctx: PlanContext) -> Routine | No
 
 def impure_functions(nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> list[Routine]:
     """Return the stored functions in `nodes` that have side effects or read the session's state."""
-    called = (called_function(part, plan_ctx) for node in nodes for part in pending_nodes(node))
+    called = [called_function(part, plan_ctx) for node in nodes for part in pending_nodes(node)]
     return [routine for routine in called if routine is not None and not is_pure(routine, plan_ctx.catalog)]
 
 
@@ -109,6 +109,12 @@ def searches_columns(condition: exp.Expression, columns: set[str]) -> bool:
     return any(isinstance(value, exp.Column) and value.name.lower() in columns for value in values)
 
 
+def list_leading_columns(nodes: Iterable[exp.Table], plan_ctx: PlanContext) -> set[str]:
+    """Return the first column of each index of these tables, in lower case."""
+    tables = (plan_ctx.catalog_of(node).table(node.db or plan_ctx.database, node.name) for node in nodes)
+    return {index.columns[0].lower() for table in tables if table for index in table.indexes if index.columns[0]}
+
+
 def _has_index_search(statement: exp.Expression, tests: list[exp.Expression], plan_ctx: PlanContext) -> bool:
     """Return True if an index finds the rows without `tests`, which are terms of WHERE."""
     if not tests or any(map(statement.args.get, ("group", "having"))) or statement.find(exp.MatchAgainst):
@@ -119,8 +125,7 @@ def _has_index_search(statement: exp.Expression, tests: list[exp.Expression], pl
         arguments = {id(part) for call in _list_calls(tests, plan_ctx) for part in pending_nodes(call)}
         if any(id(column) not in arguments for test in tests for column in test.find_all(exp.Column)):
             return False  # a test may be the key of the join
-    tables = (plan_ctx.catalog_of(node).table(node.db or plan_ctx.database, node.name) for node in nodes)
-    columns = {index.columns[0].lower() for table in tables if table for index in table.indexes if index.columns[0]}
+    columns = list_leading_columns(nodes, plan_ctx)
     return any(
         searches_columns(term, columns) for term in conjuncts(where.this) if all(term is not test for test in tests)
     )

@@ -10,7 +10,6 @@ import datetime as dt
 from collections.abc import Collection, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
@@ -19,13 +18,11 @@ from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.bound_tree.effects import SystemTableUse
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import to_session_time
 from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.statements.select.materialized_subqueries import FilledTable
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.services import InstanceServices
 
 
 class LockedKeys(FilledTable):

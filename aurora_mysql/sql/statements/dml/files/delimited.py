@@ -1,20 +1,32 @@
-"""Delimited text, as LOAD DATA reads it and SELECT ... INTO OUTFILE writes it."""
+"""Delimited text, as LOAD DATA reads it and SELECT ... INTO OUTFILE writes it, and the clauses that describe it."""
 
 from __future__ import annotations
 
 import codecs
 import sys
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass, replace
 
+from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.values.converters import to_text
 from aurora_mysql.core._native import TextRows
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import NUM
 from aurora_mysql.sql.type_rules.result_coercion import has_documents, without_json_tags
+from aurora_mysql.util.closing_stream import close
 
 _TEMPORAL = (7, 10, 11, 12)
+_ROWS_PER_BLOCK = 2048
+#: The attribute of `Delimiters` that each option of a clause sets.
+_FIELDS_OPTIONS = {
+    "TERMINATED BY": "field_end",
+    "OPTIONALLY ENCLOSED BY": "enclosed",
+    "ENCLOSED BY": "enclosed",
+    "ESCAPED BY": "escaped",
+}
+_LINES_OPTIONS = {"STARTING BY": "line_start", "TERMINATED BY": "line_end"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,10 +40,46 @@ class Delimiters:
     line_start: str = ""
     line_end: str = "\n"
 
-    @property
-    def fixed_width(self) -> bool:
-        """True if fields are delimited only by their columns' widths."""
-        return not self.field_end and not self.enclosed
+
+def parse_charset(cursor: TokenCursor) -> str | None:
+    """Parse an optional ``CHARACTER SET name`` and return its Python codec. Raises 1115."""
+    if not (cursor.accept_word("CHARACTER", "SET") or cursor.accept_word("CHARSET")):
+        return None
+    charset = get_charset(cursor.accept_string() or cursor.expect_ident_or_keyword())
+    return "utf-8" if charset.codec in ("binary", "utf8mb3", "utf8") else charset.codec
+
+
+def parse_delimiters(cursor: TokenCursor, defaults: Delimiters) -> Delimiters:
+    """Parse the optional FIELDS and LINES clauses. Raises 1064, 1083."""
+    fields = _parse_options(cursor, _FIELDS_OPTIONS) if cursor.accept_any("FIELDS", "COLUMNS") else {}
+    lines = _parse_options(cursor, _LINES_OPTIONS) if cursor.accept_word("LINES") else {}
+    delimiters = replace(defaults, **fields, **lines)
+    if len(delimiters.enclosed) > 1 or len(delimiters.escaped) > 1:
+        raise mysql_error(ER.WRONG_FIELD_TERMINATORS)
+    return delimiters
+
+
+def _parse_options(cursor: TokenCursor, attributes: dict[str, str]) -> dict[str, Value]:
+    values: dict[str, Value] = {}
+    while option := next((words for words in attributes if cursor.accept_word(*words.split())), None):
+        values[attributes[option]] = _parse_string(cursor)
+        if "ENCLOSED" in option:
+            values["optionally"] = "OPTIONALLY" in option
+    if not values:
+        raise cursor.syntax_error()
+    return values
+
+
+def _parse_string(cursor: TokenCursor) -> str:
+    token = cursor.next()
+    if token.kind == "hex":
+        return bytes(token.value).decode("latin-1")
+    if token.kind == "bit":
+        return chr(token.value)
+    if token.kind != "string":
+        cursor.position -= 1
+        raise cursor.syntax_error()
+    return token.value if isinstance(token.value, str) else bytes(token.value).decode("latin-1")
 
 
 class LineReader:
@@ -63,11 +111,6 @@ class LineReader:
         return lines
 
 
-def is_text_column(column: ResultColumn) -> bool:
-    """Return True if OPTIONALLY ENCLOSED BY quotes the values of `column`."""
-    return not column.flags & NUM or column.type_code in _TEMPORAL
-
-
 class LineWriter:
     """Formats rows as delimited lines. `text_columns` flags the values that OPTIONALLY ENCLOSED BY quotes."""
 
@@ -80,6 +123,14 @@ class LineWriter:
         d = delimiters
         self._special_quoted = {c for c in (d.escaped, d.enclosed, "\0") if c}
         self._special_unquoted = {c for c in (d.escaped, d.field_end[:1], d.line_end[:1], d.enclosed, "\0") if c}
+
+    @classmethod
+    def for_result(cls, delimiters: Delimiters, codec: str, columns: Sequence[ResultColumn]) -> LineWriter:
+        text_columns = [not column.flags & NUM or column.type_code in _TEMPORAL for column in columns]
+        return cls(delimiters, codec, text_columns, columns)
+
+    def format_lines(self, rows: Sequence[Sequence[Value]]) -> bytes:
+        return b"".join([self.format_line(row) for row in rows])
 
     def format_line(self, row: Sequence[Value]) -> bytes:
         """Return one row as an encoded line."""
@@ -104,3 +155,16 @@ class LineWriter:
         if not escape or not any(c in text for c in special):
             return text
         return "".join(escape + ("0" if c == "\0" else c) if c in special else c for c in text)
+
+
+async def read_blocks(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]], None]:
+    """Yield a query's rows in blocks, and close its stream at the end."""
+    if isinstance(result.rows, Sequence):
+        for start in range(0, len(result.rows), _ROWS_PER_BLOCK):
+            yield result.rows[start : start + _ROWS_PER_BLOCK]
+        return
+    try:
+        async for batch in result.rows:
+            yield batch
+    finally:
+        await close(result.rows)

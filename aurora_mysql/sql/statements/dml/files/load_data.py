@@ -6,13 +6,14 @@ import asyncio
 import dataclasses
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 
 import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Column, Table
-from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.catalog.type_names import BINARY_TYPES, GEOMETRY_TYPES
 from aurora_mysql.core._native import Rows, TextRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -31,13 +32,14 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement
-from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.parse.trees import make_table_node
+from aurora_mysql.sql.result import LocalInfile, Ok, Result, Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader
-from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
+from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader, parse_charset, parse_delimiters
 from aurora_mysql.sql.statements.dml.files.s3.requests import S3Requests
 from aurora_mysql.sql.statements.dml.files.s3.source import S3_KINDS, find_files
 from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_input_file
+from aurora_mysql.sql.statements.dml.write_statement import WriteStatement
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, evaluate_all_in_duckdb
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
@@ -55,26 +57,8 @@ _PIECE_BYTES = 512 << 10
 _MAX_INLINE_BYTES = 128 << 10
 #: Maximum line length, in characters.
 _MAX_LINE_LENGTH = 64 << 20
-_BINARY = {"binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob", "bit", *GEOMETRY_TYPES}
+_BINARY = {*BINARY_TYPES, "bit", *GEOMETRY_TYPES}
 _VARIABLE = "@"
-
-
-@dataclasses.dataclass(slots=True)
-class _LoadStatement:
-    """The parsed statement. `fields` has each field's destination: a column or an ``@variable``."""
-
-    table: Table
-    filename: str
-    local: bool
-    replace: bool
-    ignore: bool
-    codec: str
-    delimiters: Delimiters
-    skip_lines: int
-    fields: list[Column | str]
-    assignments: list[tuple[Column, exp.Expression]]
-    #: FILE, PREFIX or MANIFEST if `filename` is an S3 URI.
-    s3_kind: str | None = None
 
 
 def plan_load_data(statement: Statement, plan_ctx: PlanContext) -> Plan:
@@ -83,25 +67,9 @@ def plan_load_data(statement: Statement, plan_ctx: PlanContext) -> Plan:
     Raises:
         MySQLError: 1064, 1146, 1054, 1083, 1115; 1235 for fixed-width fields, PARTITION and LOAD XML.
     """
-    load = _parse(statement.text, plan_ctx)
-    table = load.table
-    written = {
-        column.name for column in (*load.fields, *(c for c, _ in load.assignments)) if isinstance(column, Column)
-    }
-    plan_ctx.require_on_columns("INSERT", table.database, table.name, written)
-    with _choose_decimals(load, plan_ctx.ctx):
-        return LoadPlan(load, plan_ctx)
-
-
-def _choose_decimals(load: _LoadStatement, ctx: SessionContext) -> AbstractContextManager[None]:
-    """Use wide decimals for LOCAL, which can't run again after an overflow, because the client sends its file once."""
-    return forcing_wide_decimals(ctx) if load.local else nullcontext()
-
-
-def _parse(text: str, plan_ctx: PlanContext) -> _LoadStatement:
-    cursor = TokenCursor.from_sql(
-        text, backslash_escapes=plan_ctx.settings.backslash_escapes, folds_names=plan_ctx.catalog.lower_case_table_names
-    )
+    escapes = plan_ctx.settings.backslash_escapes
+    folds_names = plan_ctx.catalog.lower_case_table_names
+    cursor = TokenCursor.from_sql(statement.text, backslash_escapes=escapes, folds_names=folds_names)
     cursor.expect_word("LOAD")
     if cursor.peek_word("XML"):
         raise unsupported("LOAD XML")
@@ -117,9 +85,6 @@ def _parse(text: str, plan_ctx: PlanContext) -> _LoadStatement:
     handling = cursor.accept_any("REPLACE", "IGNORE")
     cursor.expect_word("INTO", "TABLE")
     database, name = cursor.expect_name()
-    node = exp.Table(
-        this=exp.to_identifier(name, quoted=True), db=exp.to_identifier(database, quoted=True) if database else None
-    )
     if s3_kind:
         plan_ctx.require(LOAD_S3_ROLE)
     elif not local:
@@ -127,27 +92,29 @@ def _parse(text: str, plan_ctx: PlanContext) -> _LoadStatement:
     plan_ctx.require_on_table("INSERT", database or plan_ctx.database, name)
     if handling == "REPLACE":
         plan_ctx.require_on_table("DELETE", database or plan_ctx.database, name)
-    table = resolve_table(node, plan_ctx)
+    table = resolve_table(make_table_node(database, name), plan_ctx)
     if cursor.peek_word("PARTITION"):
         raise unsupported("LOAD DATA with PARTITION")
     schema = plan_ctx.catalog.databases.get(plan_ctx.database)
     codec = parse_charset(cursor) or NON_UTF8_CODECS.get(schema.charset if schema is not None else "", "utf-8")
-    delimiters = parse_delimiters(cursor)
-    if delimiters.fixed_width:
+    delimiters = parse_delimiters(cursor, Delimiters())
+    if not delimiters.field_end and not delimiters.enclosed:
         raise unsupported("LOAD DATA of fixed-width fields")
     skip_lines = 0
     if cursor.accept_word("IGNORE"):
         skip_lines = cursor.expect_integer()
-        if not cursor.accept_any("LINES", "ROWS"):
-            raise cursor.syntax_error()
+        cursor.expect_any("LINES", "ROWS")
     fields = _parse_fields(cursor, table)
-    assignments = _parse_assignments(cursor, table, plan_ctx.catalog)
+    parse_assignment = partial(_parse_assignment, cursor, table, plan_ctx.catalog)
+    assignments = cursor.parse_list(parse_assignment) if cursor.accept_word("SET") else []
     cursor.expect_end()
+    written = {one.name for one in (*fields, *(column for column, _ in assignments)) if isinstance(one, Column)}
+    plan_ctx.require_on_columns("INSERT", table.database, table.name, written)
     # As in MySQL, LOCAL implies IGNORE, because the server can't stop a client that is sending a file.
     ignore = handling == "IGNORE" or (local and handling is None)
     replace = handling == "REPLACE"
-    return _LoadStatement(
-        table, filename, local, replace, ignore, codec, delimiters, skip_lines, fields, assignments, s3_kind
+    return LoadPlan(
+        plan_ctx, table, filename, local, replace, ignore, codec, delimiters, skip_lines, fields, assignments, s3_kind
     )
 
 
@@ -167,60 +134,59 @@ def _parse_fields(cursor: TokenCursor, table: Table) -> list[Column | str]:
     return fields or list(table.visible_columns)
 
 
-def _parse_assignments(cursor: TokenCursor, table: Table, catalog: Catalog) -> list[tuple[Column, exp.Expression]]:
-    if not cursor.accept_word("SET"):
-        return []
-    assignments: list[tuple[Column, exp.Expression]] = []
-    while True:
+def _parse_assignment(cursor: TokenCursor, table: Table, catalog: Catalog) -> tuple[Column, exp.Expression]:
+    name = cursor.expect_ident()
+    while cursor.accept_op("."):
         name = cursor.expect_ident()
-        while cursor.accept_op("."):
-            name = cursor.expect_ident()
-        if cursor.accept_op("=", ":=") is None:
-            raise cursor.syntax_error()
-        start, depth = cursor.position, 0
-        while not cursor.at_end:
-            token = cursor.peek()
-            assert token is not None
-            if token.kind == "op":
-                if depth == 0 and token.text in (",", ";"):
-                    break
-                depth += (token.text == "(") - (token.text == ")")
-            cursor.position += 1
-        source = cursor.text_between(start, cursor.position)
-        tree = fold_names(parse_one_mysql(f"SELECT {source}"), catalog)
-        assignments.append((bind_written_column(table, name), tree.expressions[0].pop()))
-        if not cursor.accept_op(","):
-            return assignments
+    cursor.expect_op("=", ":=")
+    start, depth = cursor.position, 0
+    while not cursor.at_end and (depth or not cursor.peek_op(",", ";")):
+        depth += cursor.peek_op("(") - cursor.peek_op(")")
+        cursor.position += 1
+    tree = fold_names(parse_one_mysql(f"SELECT {cursor.text_between(start, cursor.position)}"), catalog)
+    return bind_written_column(table, name), tree.expressions[0].pop()
 
 
-class LoadPlan:
-    """The `Plan` of a LOAD DATA statement."""
+@dataclasses.dataclass
+class LoadPlan(WriteStatement):
+    """The `Plan` of LOAD DATA. `fields` has each field's destination: a column or an ``@variable``."""
 
-    writes = True
-    is_ddl = False
-    needs_transaction = True
-    cacheable = False
+    plan_ctx: PlanContext
+    table: Table
+    filename: str
+    local: bool
+    replace: bool
+    ignore: bool
+    codec: str
+    delimiters: Delimiters
+    skip_lines: int
+    fields: list[Column | str]
+    assignments: list[tuple[Column, exp.Expression]]
+    #: FILE, PREFIX or MANIFEST if `filename` is an S3 URI.
+    s3_kind: str | None
 
-    def __init__(self, load: _LoadStatement, plan_ctx: PlanContext) -> None:
-        self.load, self.plan_ctx = load, plan_ctx
-        self.writer = TableWriter(load.table, plan_ctx)
-        self.expressions = _compile_set_clause(load, plan_ctx)
-        self.columns: list[ResultColumn] | None = None
+    def __post_init__(self) -> None:
+        with self.choose_decimals(self.plan_ctx.ctx):
+            self.writer = TableWriter(self.table, self.plan_ctx)
+            self.expressions = _compile_set_clause(self, self.plan_ctx)
+
+    def choose_decimals(self, ctx: SessionContext) -> AbstractContextManager[None]:
+        """Use wide decimals for LOCAL, which can't run again after an overflow: the client sends its file once."""
+        return forcing_wide_decimals(ctx) if self.local else nullcontext()
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
-        load = self.load
-        if load.local and not self.plan_ctx.services.variables.get("local_infile", ctx):
+        if self.local and not self.plan_ctx.services.variables.get("local_infile", ctx):
             raise mysql_error(ER.CLIENT_LOCAL_FILES_DISABLED)
-        await tx.use_table(load.table)
+        await tx.use_table(self.table)
         ctx.statement.id_from_function = 0
-        with _choose_decimals(load, ctx):
+        with self.choose_decimals(ctx):
             loader = _Loader(self, ctx, tx)
-        if load.local:
-            return LocalInfile(load.filename, loader.consume)
-        if load.s3_kind:
-            return await self._load_from_s3(load.s3_kind, ctx, loader)
-        path = resolve_input_file(load.filename, self.plan_ctx, ctx)
+        if self.local:
+            return LocalInfile(self.filename, loader.consume)
+        if self.s3_kind:
+            return await self._load_from_s3(self.s3_kind, ctx, loader)
+        path = resolve_input_file(self.filename, self.plan_ctx, ctx)
         with path.open("rb") as file:
             while chunk := await asyncio.to_thread(file.read, _CHUNK_BYTES):
                 await loader.consume(chunk)
@@ -230,7 +196,7 @@ class LoadPlan:
 
     async def _load_from_s3(self, kind: str, ctx: SessionContext, loader: _Loader) -> Ok:
         result: Ok | None = None
-        for file in await find_files(S3Requests(self.plan_ctx.services.buckets, ctx), kind, self.load.filename):
+        for file in await find_files(S3Requests(self.plan_ctx.services.buckets, ctx), kind, self.filename):
             loader.begin_file()
             async for block in file.read_blocks():
                 for start in range(0, len(block), _CHUNK_BYTES):
@@ -242,33 +208,29 @@ class LoadPlan:
 class _Loader:
     """One LOAD DATA execution, which consumes bytes and inserts rows in batches."""
 
-    def __init__(self, plan: LoadPlan, ctx: SessionContext, tx: Transaction) -> None:
-        load = plan.load
+    def __init__(self, load: LoadPlan, ctx: SessionContext, tx: Transaction) -> None:
         self.load, self.ctx, self.tx = load, ctx, tx
         self.table, self.began = load.table, ctx.statement.start_time
         self.strict = ctx.settings.strict and not load.ignore
-        fields = load.fields
-        self.width = len(fields)
-        self.assigned = [column for column, _ in load.assignments]
-        columns = [f for f in fields if isinstance(f, Column) and f not in self.assigned]
-        target = WritePlan(
-            plan.writer, [*columns, *self.assigned], replace=load.replace, ignore=load.ignore, inserts=True
-        )
-        self.inserter = RowInserter(target, ctx, tx, several=True)
-        self.field_positions = [i for i, f in enumerate(fields) if isinstance(f, Column) and f not in self.assigned]
-        self.field_columns = columns
+        self.width = len(load.fields)
+        columns = {i: f for i, f in enumerate(load.fields) if isinstance(f, Column)}
+        assigned = [column for column, _ in load.assignments]
+        #: The columns that get the value of a field, by the field's index.
+        self.loaded = {i: f for i, f in columns.items() if f not in assigned}
+        targets = [*self.loaded.values(), *assigned]
+        plan = WritePlan(load.writer, targets, replace=load.replace, ignore=load.ignore, inserts=True)
+        self.inserter = RowInserter(plan, ctx, tx, several=True)
         #: True if the fields map one-to-one to columns, with no variables and no SET clause.
-        self.is_direct = self.field_positions == list(range(self.width)) and not load.assignments
-        self.sets_variables = any(isinstance(field, str) for field in fields)
-        self.binary = [i for i, f in enumerate(fields) if isinstance(f, Column) and f.type.name in _BINARY]
-        self.not_null = [(i, f) for i, f in enumerate(fields) if isinstance(f, Column) and _needs_value(f)]
-        self.expressions = plan.expressions
+        self.is_direct = list(self.loaded) == list(range(self.width)) and not load.assignments
+        self.sets_variables = len(columns) < self.width
+        self.binary = [i for i, f in columns.items() if f.type.name in _BINARY]
+        self.not_null = {i: f for i, f in columns.items() if not f.nullable and not f.auto_increment}
         self.begin_file()
         self.pending: list[list[Value]] = []
         self.lines_read = self.pending_bytes = 0
         #: Regular lines reach the row writer without becoming Python values.
         self.encodes_lines = self.is_direct and load.codec == "utf-8"
-        self.field_rules = [(at in self.binary, at not in dict(self.not_null)) for at in range(self.width)]
+        self.field_rules = [(at in self.binary, at not in self.not_null) for at in range(self.width)]
         self.block = bytearray()
 
     def begin_file(self) -> None:
@@ -285,7 +247,7 @@ class _Loader:
         # Keep the statement's start time until the client has sent the whole file.
         before, self.ctx.statement.start_time = self.ctx.statement.start_time, self.began
         try:
-            with _choose_decimals(self.load, self.ctx):
+            with self.load.choose_decimals(self.ctx):
                 return await self._consume(data)
         except duckdb.Error as error:
             if not self.load.local:
@@ -358,11 +320,11 @@ class _Loader:
             lines.append(self._prepare_fields(row))
         if self.is_direct:
             await self.inserter.insert_rows(lines)
-        elif self.expressions:
+        elif self.load.expressions:
             columns = await self._apply_set_clause(lines)
             await self.inserter.insert_rows(list(zip(*columns, strict=True)))
         else:
-            await self.inserter.insert_rows([[row[index] for index in self.field_positions] for row in lines])
+            await self.inserter.insert_rows([[row[index] for index in self.loaded] for row in lines])
 
     def _prepare_fields(self, row: list[Value]) -> list[Value]:
         """Return one line's values, one per declared field, and assign its user variables."""
@@ -372,9 +334,10 @@ class _Loader:
         for index in self.binary:
             if isinstance(row[index], str):
                 row[index] = row[index].encode(self.load.codec, "surrogateescape")
-        for index, column in self.not_null:
+        for index, column in self.not_null.items():
             if row[index] is None:
-                row[index] = self._replace_null(column)
+                self._report(mysql_error(ER.WARN_NULL_TO_NOTNULL, column.name, self.lines_read))
+                row[index] = get_implicit_value(column, for_null=True)
         for index, value in enumerate(row):
             if type(value) is str and not value.isascii():
                 row[index] = _to_bytes_if_invalid(value)
@@ -391,18 +354,16 @@ class _Loader:
             if time_slice.is_over():
                 await time_slice.yield_now()
             input_rows.append(self._build_input_row(row, number))
-        positions = [position[column.name.lower()] for column in self.field_columns]
+        positions = [position[column.name.lower()] for column in self.loaded.values()]
         columns: list[Sequence[Value]] = [[row[at] for row in input_rows] for at in positions]
-        expressions = [expression for expression in self.expressions if expression is not None]
+        expressions = [expression for expression in self.load.expressions if expression is not None]
         if any(expression.assigns for expression in expressions):
             # Variable assignments need line-by-line, left-to-right evaluation.
-            computed = [
-                list(c)
-                for c in zip(*await evaluate_all_in_duckdb(expressions, input_rows, self.ctx, self.tx), strict=True)
-            ]
+            rows = await evaluate_all_in_duckdb(expressions, input_rows, self.ctx, self.tx)
+            computed = list(map(list, zip(*rows, strict=True)))
         else:
             computed = [await expression.evaluate_many(input_rows, self.ctx, self.tx) for expression in expressions]
-        for expression in self.expressions:
+        for expression in self.load.expressions:
             columns.append([DEFAULT] * len(lines) if expression is None else computed.pop(0))
         return columns
 
@@ -432,18 +393,10 @@ class _Loader:
             full.append(None if empty or field.auto_increment else get_implicit_value(field, for_null=True))
         return full
 
-    def _replace_null(self, column: Column) -> Value:
-        self._report(mysql_error(ER.WARN_NULL_TO_NOTNULL, column.name, self.lines_read))
-        return get_implicit_value(column, for_null=True)
-
     def _report(self, error: MySQLError) -> None:
         if self.strict:
             raise error
         self.ctx.warn("Warning", error.errno, error.message)
-
-
-def _needs_value(column: Column) -> bool:
-    return not column.nullable and not column.auto_increment
 
 
 def _to_bytes_if_invalid(text: str) -> str | bytes:
@@ -455,7 +408,7 @@ def _to_bytes_if_invalid(text: str) -> str | bytes:
     return text
 
 
-def _compile_set_clause(load: _LoadStatement, plan_ctx: PlanContext) -> list[RowExpression | None]:
+def _compile_set_clause(load: LoadPlan, plan_ctx: PlanContext) -> list[RowExpression | None]:
     """Compile the SET clause over a row of the table's columns followed by the variables in field order."""
     variables = [Column(field, make_string_type()) for field in load.fields if isinstance(field, str)]
     names = {column.name for column in variables}

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Sequence
-from pathlib import Path
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from functools import partial
 
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
@@ -20,14 +22,23 @@ from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineWriter, is_text_column
-from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
-from aurora_mysql.sql.statements.dml.files.s3.export import S3ExportPlan, parse_target
+from aurora_mysql.sql.statements.dml.files.delimited import (
+    Delimiters,
+    LineWriter,
+    parse_charset,
+    parse_delimiters,
+    read_blocks,
+)
+from aurora_mysql.sql.statements.dml.files.s3.export import export_to_s3, parse_target
 from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_output_file
 from aurora_mysql.sql.statements.select.planner import plan_select
 
 #: Checking one token costs as much as searching this many characters of SQL text.
 _CHARS_PER_TOKEN = 50
+#: DUMPFILE writes a single undelimited row.
+_DUMPFILE = Delimiters(field_end="", escaped="", line_end="")
+
+_RunQuery = Callable[[], Awaitable[Result]]
 
 
 def is_export(statement: Statement) -> bool:
@@ -59,10 +70,10 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
     dump = cursor.next().upper == "DUMPFILE"
     s3_target = parse_target(cursor) if not dump and cursor.accept_word("S3") else None
     filename = "" if s3_target else cursor.expect_string()
-    codec, delimiters = "utf-8", Delimiters()
+    codec, delimiters = "utf-8", _DUMPFILE
     if not dump and not s3_target:
         codec = parse_charset(cursor) or codec
-        delimiters = parse_delimiters(cursor)
+        delimiters = parse_delimiters(cursor, Delimiters())
     query = f"{text[:start]} {cursor.rest()}"
     inner = split(query, backslash=backslash)[0]
     shape = parameterize(inner)
@@ -73,71 +84,56 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
     restore_hex_literals(tree, shape.hex_params, plan_ctx)
     plan_ctx.require(SELECT_S3_ROLE if s3_target else "FILE")
     if s3_target:
-        return S3ExportPlan(plan_select(tree, plan_ctx), shape.params, s3_target, plan_ctx.services.buckets)
-    return ExportPlan(
-        plan_select(tree, plan_ctx), shape.params, plan_ctx, filename, codec, None if dump else delimiters
-    )
+        export = partial(export_to_s3, s3_target, plan_ctx.services.buckets)
+    else:
+        export = partial(_export_to_file, filename, codec, delimiters, plan_ctx)
+    return ExportPlan(plan_select(tree, plan_ctx), shape.params, export)
 
 
+@dataclass
 class ExportPlan:
-    """The `Plan` of an export. `delimiters` is None for DUMPFILE, which writes a single undelimited row."""
+    """The `Plan` of an export. `export` checks its destination, runs the query, and writes the rows."""
 
+    query: Plan
+    params: Sequence[Value]
+    export: Callable[[SessionContext, _RunQuery], Awaitable[Ok]]
+    columns: list[ResultColumn] | None = None
     writes = False
     is_ddl = False
     needs_transaction = True
     cacheable = False
 
-    def __init__(
-        self,
-        query: Plan,
-        params: Sequence[Value],
-        plan_ctx: PlanContext,
-        filename: str,
-        codec: str,
-        delimiters: Delimiters | None,
-    ) -> None:
-        self.query, self.params, self.plan_ctx = query, params, plan_ctx
-        self.filename, self.codec, self.delimiters = filename, codec, delimiters
-        self.columns: list[ResultColumn] | None = None
-
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        path = resolve_output_file(self.filename, self.plan_ctx, ctx)
-        result = await self.query.run(ctx, tx, self.params)
-        assert isinstance(result, ResultSet)
-        writer = LineWriter(
-            self.delimiters or Delimiters("", "", False, "", "", ""),
-            self.codec,
-            [is_text_column(c) for c in result.columns],
-            result.columns,
-        )
-        count = 0
-        partial = path.with_name(f".{path.name}.{ctx.connection_id}")
-        try:
-            with partial.open("wb") as file:
-                if isinstance(result.rows, Sequence):
-                    count = await asyncio.to_thread(_write, file.fileno(), writer, result.rows)
-                else:
-                    async for batch in result.rows:
-                        count += await asyncio.to_thread(_write, file.fileno(), writer, batch)
-            if self.delimiters is None and count > 1:
-                raise mysql_error(ER.TOO_MANY_ROWS)
-            partial.chmod(0o640)
-            _publish(partial, path, self.filename)
-        finally:
-            partial.unlink(missing_ok=True)
-        return Ok(count)
+        return await self.export(ctx, partial(self.query.run, ctx, tx, self.params))
 
 
-def _write(file: int, writer: LineWriter, rows: Sequence[Sequence[Value]]) -> int:
-    data = memoryview(b"".join([writer.format_line(row) for row in rows]))
-    while data:
-        data = data[os.write(file, data) :]
-    return len(rows)
-
-
-def _publish(partial: Path, path: Path, name: str) -> None:
-    """Make the complete file appear atomically, without overwriting an existing one."""
+async def _export_to_file(
+    name: str, codec: str, delimiters: Delimiters, plan_ctx: PlanContext, ctx: SessionContext, run_query: _RunQuery
+) -> Ok:
+    path = resolve_output_file(name, plan_ctx, ctx)
+    result = await run_query()
+    assert isinstance(result, ResultSet)
+    writer = LineWriter.for_result(delimiters, codec, result.columns)
+    count = 0
+    incomplete = path.with_name(f".{path.name}.{ctx.connection_id}")
     try:
-        os.link(partial, path)
+        with incomplete.open("wb") as file:
+            async with aclosing(read_blocks(result)) as blocks:
+                async for rows in blocks:
+                    await asyncio.to_thread(_write, file.fileno(), writer, rows)
+                    count += len(rows)
+        if delimiters is _DUMPFILE and count > 1:
+            raise mysql_error(ER.TOO_MANY_ROWS)
+        incomplete.chmod(0o640)
+        os.link(incomplete, path)  # The complete file appears atomically, and never overwrites another one.
     except FileExistsError:
         raise mysql_error(ER.FILE_EXISTS_ERROR, name) from None
+    finally:
+        incomplete.unlink(missing_ok=True)
+    return Ok(count)
+
+
+def _write(file: int, writer: LineWriter, rows: Sequence[Sequence[Value]]) -> None:
+    data = memoryview(writer.format_lines(rows))
+    while data:
+        data = data[os.write(file, data) :]

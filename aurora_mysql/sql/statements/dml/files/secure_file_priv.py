@@ -12,13 +12,11 @@ from aurora_mysql.sql.context.session import SessionContext
 def resolve_secure_path(name: str, plan_ctx: PlanContext, ctx: SessionContext) -> Path:
     """Resolve `name` and its links. Raises 1290 if `secure_file_priv` is not set or the file is outside it."""
     directory = plan_ctx.services.variables.get("secure_file_priv", ctx)
-    if not directory:
-        raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--secure-file-priv")
-    base = Path(str(directory)).resolve()
-    path = (base / name).resolve()
-    if not path.is_relative_to(base):
-        raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--secure-file-priv")
-    return path
+    if directory:
+        base = Path(str(directory)).resolve()
+        if (path := (base / name).resolve()).is_relative_to(base):
+            return path
+    raise mysql_error(ER.OPTION_PREVENTS_STATEMENT, "--secure-file-priv")
 
 
 def resolve_input_file(name: str, plan_ctx: PlanContext, ctx: SessionContext) -> Path:

@@ -6,28 +6,29 @@ import asyncio
 import json
 import logging
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
 
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import unsupported
-from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineWriter, is_text_column
-from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
+from aurora_mysql.sql.result import Ok, Result, ResultSet
+from aurora_mysql.sql.statements.dml.files.delimited import (
+    Delimiters,
+    LineWriter,
+    parse_charset,
+    parse_delimiters,
+    read_blocks,
+)
 from aurora_mysql.sql.statements.dml.files.s3.requests import MAX_OBJECTS, S3Requests, s3_error
 from aurora_mysql.storage.buckets.access import BucketAccess, ObjectName
 from aurora_mysql.storage.buckets.client import Bucket
-from aurora_mysql.util.closing_stream import close
 
 log = logging.getLogger(__name__)
 
 #: A part ends with the first block of whole rows that reaches this size.
 PART_BYTES = 6 << 30
-_ROWS_PER_BLOCK = 2048
 _CSV = Delimiters(field_end=",", enclosed='"', optionally=True)
 _OUTPUT_SUFFIX = re.compile(r"\.(?:manifest|part_\d{5,})")
 
@@ -63,74 +64,46 @@ def parse_target(cursor: TokenCursor) -> S3Target:
     )
 
 
-class S3ExportPlan:
-    """The `Plan` of an export to S3."""
-
-    writes = False
-    is_ddl = False
-    needs_transaction = True
-    cacheable = False
-
-    def __init__(self, query: Plan, params: Sequence[Value], target: S3Target, access: BucketAccess) -> None:
-        self._query, self._params, self._target, self._access = query, params, target, access
-        self.columns: list[ResultColumn] | None = None
-
-    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        target, requests = self._target, S3Requests(self._access, ctx, is_export=True)
-        prefix = requests.resolve(target.uri)
-        bucket = await requests.open(prefix)
-        earlier = await _list_output(requests, bucket, prefix)
-        if earlier and not target.overwrites:
-            raise s3_error(f"s3://{prefix.bucket}/{min(earlier)} already exists; use OVERWRITE ON to replace it")
-        result = await self._query.run(ctx, tx, self._params)
-        assert isinstance(result, ResultSet)
-        writer = LineWriter(
-            target.delimiters, target.codec, [is_text_column(column) for column in result.columns], result.columns
-        )
-        header = b""
-        if target.has_header:
-            names = [column.name for column in result.columns]
-            header = LineWriter(target.delimiters, target.codec, [True] * len(names)).format_line(names)
-        upload, row_count = _Upload(requests, bucket, prefix, header), 0
-        try:
-            async with aclosing(_split_rows(result)) as blocks:
-                async for rows in blocks:
-                    await upload.add(await asyncio.to_thread(_format_rows, writer, rows))
-                    row_count += len(rows)
-            written = await upload.finish()
-        finally:
-            upload.abort()
-        if target.has_manifest:
-            # A load would silently skip a lost part that isn't mandatory.
-            manifest = json.dumps({"entries": [{"url": str(part), "mandatory": True} for part in written]}, indent=2)
-            written.append(prefix.with_suffix(".manifest"))
-            await requests.run(bucket.write(written[-1].key, manifest.encode()))
-        # A later load of the prefix would otherwise mix the rows of two exports.
-        for key in sorted(earlier - {name.key for name in written}):
-            await requests.run(bucket.remove(key))
-        return Ok(row_count)
+async def export_to_s3(
+    target: S3Target, access: BucketAccess, ctx: SessionContext, run_query: Callable[[], Awaitable[Result]]
+) -> Ok:
+    requests = S3Requests(access, ctx, is_export=True)
+    prefix = requests.resolve(target.uri)
+    bucket = await requests.open(prefix)
+    earlier = await _list_output(requests, bucket, prefix)
+    if earlier and not target.overwrites:
+        raise s3_error(f"s3://{prefix.bucket}/{min(earlier)} already exists; use OVERWRITE ON to replace it")
+    result = await run_query()
+    assert isinstance(result, ResultSet)
+    writer = LineWriter.for_result(target.delimiters, target.codec, result.columns)
+    header = b""
+    if target.has_header:
+        names = [column.name for column in result.columns]
+        header = LineWriter(target.delimiters, target.codec, [True] * len(names)).format_line(names)
+    upload, row_count = _Upload(requests, bucket, prefix, header), 0
+    try:
+        async with aclosing(read_blocks(result)) as blocks:
+            async for rows in blocks:
+                await upload.add(await asyncio.to_thread(writer.format_lines, rows))
+                row_count += len(rows)
+        written = await upload.finish()
+    finally:
+        upload.abort()
+    if target.has_manifest:
+        # A load would silently skip a lost part that isn't mandatory.
+        manifest = json.dumps({"entries": [{"url": str(part), "mandatory": True} for part in written]}, indent=2)
+        written.append(prefix.with_suffix(".manifest"))
+        await requests.run(bucket.write(written[-1].key, manifest.encode()))
+    # A later load of the prefix would otherwise mix the rows of two exports.
+    for key in sorted(earlier - {name.key for name in written}):
+        await requests.run(bucket.remove(key))
+    return Ok(row_count)
 
 
 async def _list_output(requests: S3Requests, bucket: Bucket, prefix: ObjectName) -> set[str]:
     """Return the keys of the parts and the manifest of an earlier export to `prefix`."""
     objects = await requests.run(bucket.list_objects(prefix.key + ".", MAX_OBJECTS))
     return {stored.key for stored in objects if _OUTPUT_SUFFIX.fullmatch(stored.key, len(prefix.key))}
-
-
-async def _split_rows(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]], None]:
-    if isinstance(result.rows, Sequence):
-        for start in range(0, len(result.rows), _ROWS_PER_BLOCK):
-            yield result.rows[start : start + _ROWS_PER_BLOCK]
-        return
-    try:
-        async for batch in result.rows:
-            yield batch
-    finally:
-        await close(result.rows)
-
-
-def _format_rows(writer: LineWriter, rows: Sequence[Sequence[Value]]) -> bytes:
-    return b"".join([writer.format_line(row) for row in rows])
 
 
 class _Upload:

@@ -182,14 +182,14 @@ def test_each_statement_needs_its_active_role(place: Place) -> None:
 
 
 def test_a_failed_export_leaves_no_upload(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
-    aborted, format_rows = asyncio.Event(), export._format_rows
+    aborted, format_rows = asyncio.Event(), export.LineWriter.format_lines
     blocks = iter(range(2))
 
     def kill_at_second_block(*arguments: Any) -> bytes:
         place.accounts.context("admin").kill_query = bool(next(blocks))
         return format_rows(*arguments)
 
-    monkeypatch.setattr(export, "_format_rows", kill_at_second_block)
+    monkeypatch.setattr(export.LineWriter, "format_lines", kill_at_second_block)
     monkeypatch.setattr(export, "_log_abort", lambda request: (request.exception(), aborted.set()))
     place.run("INSERT INTO t VALUES " + ", ".join(f"({n}, 'a')" for n in range(20_000)))
     assert place.run(f"SELECT * FROM t INTO OUTFILE S3 '{FOLDER}/failed'") == 1317
