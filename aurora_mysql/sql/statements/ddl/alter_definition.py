@@ -35,6 +35,7 @@ from aurora_mysql.sql.statements.ddl.table_builder import (
     apply_default,
     build_column,
     build_index,
+    check_column_name,
     check_identifier,
     check_members,
     choose_text_type,
@@ -246,7 +247,7 @@ def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction]) -> No
 def _build_changed_column(altered: AlteredTable, action: AlterAction) -> Column:
     table, old = altered.table, _get_column(altered, action.name)
     if action.column is None:
-        return replace(old, name=check_identifier(action.new_name, ER.WRONG_COLUMN_NAME))
+        return replace(old, name=check_column_name(action.new_name))
     charset = (table.charset, table.collation)
     column = build_column(action.column, charset, altered.zone, primary=_is_primary(table, old.name))
     _refuse_required_foreign_key(table, old, column)

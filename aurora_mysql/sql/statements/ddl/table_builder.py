@@ -65,13 +65,18 @@ def check_identifier(name: str, errno: int = ER.WRONG_TABLE_NAME) -> str:
     return name
 
 
+def check_column_name(name: str) -> str:
+    """Return `name` if a user's column can have it. Raises 1059 and 1166."""
+    if name.lower() == HIDDEN_KEY:
+        raise mysql_error(ER.WRONG_COLUMN_NAME, name)
+    return check_identifier(name, ER.WRONG_COLUMN_NAME)
+
+
 def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzinfo, *, primary: bool = False) -> Column:
     """Build one column. `primary` marks a primary key part, which is NOT NULL (1171 if declared NULL)."""
     # A hidden column's name contains that of its index, whose length `build_index` checks.
     is_hidden = spec.invisible and spec.generated is not None and spec.name.startswith(FUNCTIONAL_PREFIX)
-    name = spec.name if is_hidden else check_identifier(spec.name, ER.WRONG_COLUMN_NAME)
-    if name.lower() == HIDDEN_KEY:
-        raise mysql_error(ER.WRONG_COLUMN_NAME, name)
+    name = spec.name if is_hidden else check_column_name(spec.name)
     column_type = _resolve_type(spec, table_charset)
     if column_type.name in ("enum", "set") and not spec.may_repeat_members:
         check_members(name, column_type)

@@ -207,3 +207,13 @@ def test_show_statements_describe_tables() -> None:
                     assert len(row) == len(relation.columns), name
 
     with_shared_session(work)
+
+
+def test_a_column_cannot_be_renamed_to_the_hidden_key() -> None:
+    async def work(s: SchemaSession) -> None:
+        await s.run("CREATE TABLE t (id INT PRIMARY KEY, a INT)")
+        with pytest.raises(MySQLError) as raised:
+            await s.run("ALTER TABLE t RENAME COLUMN a TO __rowid")
+        assert raised.value.errno == 1166
+
+    with_shared_session(work)
