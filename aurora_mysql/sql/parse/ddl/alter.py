@@ -67,6 +67,11 @@ class AlterSpec:
         """The definitions of the columns that the statement adds or changes."""
         return [action.column for action in self.actions if action.column is not None]
 
+    @property
+    def keys(self) -> list[KeySpec]:
+        """The keys that the statement adds."""
+        return [action.key for action in self.actions if action.key is not None]
+
     def add(self, kind: str, **fields: Any) -> AlterAction:
         self.actions.append(AlterAction(kind, **fields))
         return self.actions[-1]
@@ -167,7 +172,7 @@ def _parse_rename(cur: TokenCursor, spec: AlterSpec) -> None:
     else:
         cur.accept_any("TO", "AS")
         cur.accept_op("=")
-        spec.add("rename table").target = cur.expect_name()
+        spec.add("rename table", target=cur.expect_name())
 
 
 def _parse_alter(cur: TokenCursor, spec: AlterSpec) -> None:
@@ -200,11 +205,7 @@ def parse_algorithm_or_lock(cur: TokenCursor, spec: AlterSpec) -> None:
         return
     name = cur.expect_ident()
     if name.upper() not in _ALGORITHM_AND_LOCK_VALUES[word]:
-        raise (
-            mysql_error(ER.UNKNOWN_ALTER_LOCK, name)
-            if word == "LOCK"
-            else mysql_error(ER.UNKNOWN_ALTER_ALGORITHM, name)
-        )
+        raise mysql_error(ER.UNKNOWN_ALTER_LOCK if word == "LOCK" else ER.UNKNOWN_ALTER_ALGORITHM, name)
     spec.modifiers[word] = name.upper()
     spec.blocks_writes |= name.upper() in ("SHARED", "EXCLUSIVE")
     if name.upper() in ("INSTANT", "INPLACE", "NOCOPY", "NONE"):

@@ -9,7 +9,8 @@ from typing import TypeVar
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.mariadb import find_nearest
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.catalog.type_names import CHARACTER_TYPES, GEOMETRY_TYPES
+from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES, INTEGER_BITS
+from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.spatial.reference_systems import MAX_SRID, get_system
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec
@@ -22,14 +23,9 @@ _SYNONYMS = {
     "FLOAT4": "float", "FLOAT8": "double", "CHARACTER": "char", "NCHAR": "char", "NVARCHAR": "varchar",
     "VARCHARACTER": "varchar",
 }  # fmt: skip
-_BASE_TYPES = {
-    "TINYINT", "SMALLINT", "MEDIUMINT", "INT", "BIGINT", "DECIMAL", "FLOAT", "DOUBLE", "BIT", "CHAR", "VARCHAR",
-    "BINARY", "VARBINARY", "TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT", "TINYBLOB", "BLOB", "MEDIUMBLOB", "LONGBLOB",
-    "ENUM", "SET", "JSON", "DATE", "DATETIME", "TIMESTAMP", "TIME", "YEAR",
-}  # fmt: skip
-_INTEGERS = {"tinyint", "smallint", "mediumint", "int", "bigint"}
-_SIZE_PREFIXES = ("tiny", "", "medium", "long")
 _TEMPORAL = {"datetime", "timestamp", "time"}
+_FRACTIONAL = {"decimal", "float", "double"}
+_BASE_TYPES = {*INTEGER_BITS, *_FRACTIONAL, *CHARACTER_TYPES, *BINARY_TYPES, *_TEMPORAL, "bit", "json", "date", "year"}
 _NOW = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 _T = TypeVar("_T")
 
@@ -93,8 +89,8 @@ def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
             cur.accept_any("VARCHAR", "VARCHARACTER")
         base = "mediumblob" if cur.accept_any("VARBINARY", "BYTE") else "mediumtext"
     else:
-        base = _SYNONYMS.get(word, word.lower() if word in _BASE_TYPES else "")
-        if not base:
+        base = _SYNONYMS.get(word, word.lower())
+        if base not in _BASE_TYPES:
             cur.position -= 1
             raise cur.syntax_error()
     if base == "double":
@@ -111,11 +107,11 @@ def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
     length, scale = None, None
     if cur.accept_op("("):
         length = cur.expect_integer_part()
-        if base in ("decimal", "float", "double") and cur.accept_op(","):
+        if base in _FRACTIONAL and cur.accept_op(","):
             scale = cur.expect_integer()
         cur.expect_op(")")
     unsigned = zerofill = False
-    if base in _INTEGERS or base in ("decimal", "float", "double", "year"):
+    if base in INTEGER_BITS or base in _FRACTIONAL or base == "year":
         while modifier := cur.accept_any("UNSIGNED", "SIGNED", "ZEROFILL"):
             zerofill = zerofill or modifier == "ZEROFILL"
             unsigned = unsigned or modifier != "SIGNED"
@@ -140,7 +136,7 @@ def _parse_member(cur: TokenCursor) -> str:
 def _build_type(
     base: str, length: int | None, scale: int | None, unsigned: bool, zerofill: bool, name: str
 ) -> ColumnType:
-    if base in _INTEGERS:
+    if base in INTEGER_BITS:
         if length is not None and length > 255:
             raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 255)
         # MySQL 8.0 keeps the width of TINYINT(1) and of ZEROFILL columns only.
@@ -177,7 +173,7 @@ def _build_type(
         if length is not None and length > 6:
             raise mysql_error(ER.TOO_BIG_PRECISION, length, name, 6)
         return ColumnType(base, scale=length or None)
-    if base in ("char", "binary", "varchar", "varbinary") and (length or 0) > 4294967295:
+    if base in ("char", "binary", "varchar", "varbinary", "text", "blob") and (length or 0) > 4294967295:
         raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 4294967295)
     if base in ("char", "binary"):
         size = 1 if length is None else length
@@ -185,18 +181,27 @@ def _build_type(
             raise mysql_error(ER.TOO_BIG_FIELDLENGTH, name, 255)
         return ColumnType(base, size)
     if base in ("text", "blob") and length is not None:
-        limits = (255, 65535, 16777215, 4294967295)
-        step = 4 if base == "text" else 1
-        for prefix, limit in zip(_SIZE_PREFIXES, limits, strict=True):
-            if length * step <= limit or (prefix == "long" and length <= limit):
-                return ColumnType(prefix + base)
-        raise mysql_error(ER.TOO_BIG_DISPLAYWIDTH, name, 4294967295)
+        return ColumnType(choose_text_type(length * 4 if base == "text" else length).replace("text", base))
     return ColumnType(base, length if base in ("varchar", "varbinary") else None)
+
+
+def choose_text_type(size_bytes: int) -> str:
+    """Return the smallest TEXT type that holds `size_bytes`."""
+    return next((name for name in ("tinytext", "text", "mediumtext") if size_bytes <= TEXT_BYTES[name]), "longtext")
 
 
 def parse_charset_name(cur: TokenCursor) -> str:
     """Parse the name of a character set or collation, quoted or not."""
     return cur.accept_string() or cur.expect_ident_or_keyword()
+
+
+def parse_charset_option(cur: TokenCursor, options: dict[str, str]) -> bool:
+    """Parse the CHARSET or COLLATE option of a table or database into `options`. Return False if neither follows."""
+    option = "CHARSET" if cur.accept_word("CHARACTER", "SET") else cur.accept_any("CHARSET", "COLLATE")
+    if option is not None:
+        cur.accept_op("=")
+        options[option] = parse_charset_name(cur)
+    return option is not None
 
 
 def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
@@ -219,7 +224,7 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
         elif cur.accept_word("NULL"):
             spec.nullable = True
         elif cur.accept_word("DEFAULT"):
-            _parse_default(cur, spec)
+            spec.default, spec.default_kind = _parse_default(cur, spec)
         elif cur.accept_word("ON", "UPDATE"):
             if spec.generated is not None:
                 raise mysql_error(ER.WRONG_USAGE, "ON UPDATE", "generated column")
@@ -293,15 +298,6 @@ def parse_reference_action(cur: TokenCursor) -> str:
     return cur.expect_any("CASCADE", "RESTRICT")
 
 
-def _parse_default(cur: TokenCursor, spec: ColumnSpec) -> None:
-    if cur.peek_any(*_NOW):
-        spec.default, spec.default_kind = _parse_current_timestamp(cur, spec, ER.INVALID_DEFAULT), "now"
-    elif call := _parse_default_call(cur):
-        spec.default, spec.default_kind = call, "expression"
-    else:
-        spec.default, spec.default_kind = parse_default_value(cur)
-
-
 def parse_default_value(cur: TokenCursor) -> tuple[str, str]:
     """Parse NULL, a parenthesized expression or a literal. Return a column's `default` and `default_kind`."""
     if cur.accept_word("NULL"):
@@ -309,17 +305,19 @@ def parse_default_value(cur: TokenCursor) -> tuple[str, str]:
     return (parse_enclosed_expression(cur), "expression") if cur.peek_op("(") else (_parse_literal(cur), "literal")
 
 
-def _parse_default_call(cur: TokenCursor) -> str:
-    """Parse a default that is an unparenthesized function call, as in MariaDB's dumps. Return '' if there is none."""
+def _parse_default(cur: TokenCursor, spec: ColumnSpec) -> tuple[str, str]:
+    """Parse the default of a column definition, which may also be an unparenthesized call, as in MariaDB's dumps."""
+    if cur.peek_any(*_NOW):
+        return _parse_current_timestamp(cur, spec, ER.INVALID_DEFAULT), "now"
     name, following = cur.peek(), cur.peek(1)
     if name is None or name.kind != "word" or name.upper == "NULL" or following is None or following.text != "(":
-        return ""
+        return parse_default_value(cur)
     start = cur.position
     cur.next()
     cur.skip_parentheses()
     call = cur.text_between(start, cur.position)
     check_expression(call)
-    return call
+    return call, "expression"
 
 
 def _parse_literal(cur: TokenCursor) -> str:

@@ -81,7 +81,7 @@ def _parse_values(cur: TokenCursor) -> str:
     source = cur.skip_parentheses()
     constants = " ".join("0" if token.upper == MAXVALUE else token.text for token in cur.tokens[start : cur.position])
     check_expression(constants)
-    canonicalize(constants, {}, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, "partition function"))
+    canonicalize(constants, None, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, "partition function"))
     return source
 
 
@@ -111,11 +111,8 @@ def _parse_definitions(cur: TokenCursor, sub_count: int = 0) -> tuple[tuple[Part
         kinds.add(kind)
     cur.expect_op(")")
     if len(kinds) > 1:
-        raise (
-            mysql_error(ER.PARTITION_REQUIRES_VALUES_ERROR, "RANGE", "LESS THAN")
-            if "LESS THAN" in kinds
-            else mysql_error(ER.PARTITION_REQUIRES_VALUES_ERROR, "LIST", "IN")
-        )
+        required = ("RANGE", "LESS THAN") if "LESS THAN" in kinds else ("LIST", "IN")
+        raise mysql_error(ER.PARTITION_REQUIRES_VALUES_ERROR, *required)
     return tuple(partitions), kinds.pop()
 
 

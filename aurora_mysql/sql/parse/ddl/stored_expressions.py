@@ -7,14 +7,14 @@ tree decides which words are columns and functions, and its offsets tell where t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import pairwise
 from typing import NamedTuple
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
 from aurora_mysql.sql.parse.ddl.printer import backtick, replace_spans
@@ -149,11 +149,6 @@ def is_current_timestamp(default: str | None) -> bool:
     return default is not None and _CURRENT_TIMESTAMP.fullmatch(default) is not None
 
 
-def column_name_map(columns: Iterable[Column]) -> dict[str, str]:
-    """Map lower-case column names to their declared spelling."""
-    return {column.name.lower(): column.name for column in columns}
-
-
 def strip_qualifiers(expression: str, table: Table) -> str:
     """Remove the qualifiers that name `table` or its database from the columns in `expression`."""
     qualified = [column for column in analyze_expression(expression).columns if column.qualifiers]
@@ -161,14 +156,14 @@ def strip_qualifiers(expression: str, table: Table) -> str:
     return replace_spans(expression, [(column.start, column.end, backtick(column.name)) for column in own])
 
 
-def canonicalize(expression: str, names: Mapping[str, str], unknown: Callable[[str], MySQLError]) -> str:
+def canonicalize(expression: str, table: Table | None, unknown: Callable[[str], MySQLError]) -> str:
     """Return `expression` with quoted column names, lower-case keywords and no outer parentheses.
 
     Canonical text of any release stays the same, because ALTER TABLE computes a column again if its text changes.
 
     Raises:
-        MySQLError: `unknown(name)` for a column that is not in `names` (see :func:`column_name_map`), and
-            `unknown("SELECT")` for a subquery; 1235 for a cast to an array; 1111 or 3593 for an aggregate's clauses.
+        MySQLError: `unknown(name)` for a column that is not in `table`, and `unknown("SELECT")` for a subquery;
+            1235 for a cast to an array; 1111 or 3593 for an aggregate's clauses.
     """
     facts = analyze_expression(expression)
     if facts.has_subquery:
@@ -189,9 +184,10 @@ def canonicalize(expression: str, names: Mapping[str, str], unknown: Callable[[s
             start = OFFSET.read(node.expression)
             texts[start] = _INTRODUCER.sub("", texts[start])
     for column in facts.columns:
-        if column.qualifiers or column.name.lower() not in names:
+        declared = None if table is None or column.qualifiers else table.column(column.name)
+        if declared is None:
             raise unknown(".".join((*column.qualifiers, column.name)))
-        texts[column.start] = backtick(names[column.name.lower()])
+        texts[column.start] = backtick(declared.name)
     return _join(list(tokens.values()), texts)
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.columns import (
-    parse_charset_name,
+    parse_charset_option,
     parse_check,
     parse_column,
     parse_enclosed_list,
@@ -152,29 +152,25 @@ def _parse_foreign_key(cur: TokenCursor, name: str) -> ForeignKeySpec:
 
 def parse_table_options(cur: TokenCursor, options: dict[str, str]) -> bool:
     """Parse ``[,] OPTION [=] value ...`` into `options`, keyed by upper-case name. Return True if there was any."""
-    parsed_any = False
-    while True:
-        start = cur.position
-        if parsed_any:
-            cur.accept_op(",")
-        default = cur.accept_word("DEFAULT")
-        if cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET"):
-            cur.accept_op("=")
-            options["CHARSET"] = parse_charset_name(cur)
-        elif cur.accept_word("COLLATE"):
-            cur.accept_op("=")
-            options["COLLATE"] = parse_charset_name(cur)
-        elif cur.peek_any("DATA", "INDEX") and (second := cur.peek(1)) is not None and second.upper == "DIRECTORY":
-            raise unsupported("DATA DIRECTORY")
-        elif cur.peek_word("UNION") and (second := cur.peek(1)) is not None and second.text in ("=", "("):
-            raise unsupported("MERGE tables")
-        elif not default and (word := cur.accept_any(*_VALUE_OPTIONS)) is not None:
-            cur.accept_op("=")
-            if word == "AUTO_INCREMENT":
-                options[word] = str(min(cur.expect_integer_part(), 2**64 - 1))
-            else:
-                options["ENGINE" if word == "TYPE" else word] = cur.expect_option()
-        else:
-            cur.position = start
-            return parsed_any
-        parsed_any = True
+    start = end = cur.position
+    while _parse_table_option(cur, options):
+        end = cur.position
+        cur.accept_op(",")
+    cur.position = end
+    return end > start
+
+
+def _parse_table_option(cur: TokenCursor, options: dict[str, str]) -> bool:
+    default = cur.accept_word("DEFAULT")
+    if cur.peek_word("DATA", "DIRECTORY") or cur.peek_word("INDEX", "DIRECTORY"):
+        raise unsupported("DATA DIRECTORY")
+    if cur.peek_word("UNION") and (second := cur.peek(1)) is not None and second.text in ("=", "("):
+        raise unsupported("MERGE tables")
+    if default or (word := cur.accept_any(*_VALUE_OPTIONS)) is None:
+        return parse_charset_option(cur, options)
+    cur.accept_op("=")
+    if word == "AUTO_INCREMENT":
+        options[word] = str(min(cur.expect_integer_part(), 2**64 - 1))
+    else:
+        options["ENGINE" if word == "TYPE" else word] = cur.expect_option()
+    return True

@@ -7,12 +7,19 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
+import duckdb
+
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, quote, with_current_keys
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.ddl_lock import AlterTurn
+from aurora_mysql.engine.rows.temporary_tables import next_temporary_id
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error, unsupported
+from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.functions.lookup import volatility_of
+from aurora_mysql.sql.functions.registry import FUNCTIONS, Volatility
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
+from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
@@ -22,50 +29,85 @@ from aurora_mysql.sql.statements.ddl.definition_warnings import (
     warn_about_definition,
     warn_about_rename,
 )
+from aurora_mysql.sql.statements.ddl.foreign_keys import rename_definition, rename_referenced_columns
 from aurora_mysql.sql.statements.ddl.functional_indexes import expand_functional_keys
-from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_alteration
-from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 from aurora_mysql.sql.statements.ddl.parent_keys import check_altered_references, report_missing_unique_key
 from aurora_mysql.sql.statements.ddl.partitions.alter import alter_partitions
 from aurora_mysql.sql.statements.ddl.partitions.copy import try_copy_partitions
 from aurora_mysql.sql.statements.ddl.partitions.exchange import exchange_partition
 from aurora_mysql.sql.statements.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.populate import add_temporary_table
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.classification import (
     adds_unique_index,
     changes_used_default,
-    find_origin,
+    list_computed_defaults,
     must_block_writes,
     needs_new_id,
     would_mysql_copy,
 )
+from aurora_mysql.sql.statements.ddl.rows.constraint_validation import refuse_duplicates, select_checks_to_validate
+from aurora_mysql.sql.statements.ddl.rows.conversion import RowConverter
+from aurora_mysql.sql.statements.ddl.rows.evaluation import validate_checks
 from aurora_mysql.sql.statements.ddl.rows.in_place import can_alter_in_place
 from aurora_mysql.sql.statements.ddl.rows.online import process_rows
 from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild, Validation
-from aurora_mysql.sql.statements.ddl.rows.replication_safety import (
-    refuse_unordered_numbering,
-    refuse_unrepeatable_defaults,
-)
 from aurora_mysql.sql.statements.ddl.session_rules import (
     apply_implicit_timestamps,
+    apply_session_defaults,
+    relax_definition,
     require_primary_key,
-    substitute_engine,
 )
 from aurora_mysql.sql.statements.ddl.spatial_indexes import warn_about_missing_srids
 from aurora_mysql.sql.statements.ddl.table_builder import refuse_zero_defaults
 from aurora_mysql.sql.statements.ddl.tables import THREAD_PARTS_THRESHOLD, build_rename_delta, refuse_referenced
-from aurora_mysql.sql.statements.ddl.temporary import alter_temporary, find_temporary_table
 
 
 async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
-    temporary = find_temporary_table(run, (spec.database, spec.name))
-    if temporary is not None:
-        return await alter_temporary(run, temporary, spec)
+    if (temporary := run.find_temporary_table(spec.database, spec.name)) is not None:
+        return await _alter_temporary(run, temporary, spec)
     schema = run.resolve_schema(spec.database)
     targets = [a.target for a in spec.actions if a.kind == "rename table"]
-    async with reserve_names(run.engine, run.ctx, [schema], targets) if targets else nullcontext():
+    async with run.reserve_names([schema], targets) if targets else nullcontext():
         return await _alter_stored(run, spec)
+
+
+async def _alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
+    """Execute ALTER TABLE, CREATE INDEX or DROP INDEX by copying the rows into a new in-memory table."""
+    key = (table.database, table.name)
+    apply_implicit_timestamps(run, spec.columns, table)
+    relax_definition(run, spec, table)
+    spec = expand_functional_keys(run, table, spec)
+    altered = alter_definition(table, spec, Catalog(tables={key: table}), run.zone, fk_checked=False)
+    validate_partitioning(altered.table)  # LIKE copies the partitions
+    require_primary_key(run, altered.table, spec)
+    warn_about_definition(run, spec.options, altered.table, table)
+    if altered.new_foreign_keys:
+        raise mysql_error(ER.CANNOT_ADD_FOREIGN)
+    target = altered.target or key
+    if target != key and target in run.ctx.temporary.tables:
+        raise mysql_error(ER.TABLE_EXISTS_ERROR, target[1])
+    old = run.ctx.temporary.rows_of(table.id)
+    assert old is not None, "a temporary table has rows"
+    by_key = await asyncio.to_thread(lambda: [old.rows[key] for key in sorted(old.rows)])
+    altered.requests_copy = True  # MySQL always copies a temporary table.
+    converter = RowConverter(run, altered)
+    batch = await converter.convert(await asyncio.to_thread(batches.build_batch, table, by_key))
+    counter = converter.compute_counter(converter.highest)
+    new = replace(rename_definition(altered.table, target), id=next_temporary_id(), auto_increment=counter)
+
+    def check(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+        with batches.register(cursor, new, batch) as relation:
+            refuse_duplicates(cursor, new, [index for index in new.indexes if index.declared_unique], relation)
+        return batches.to_rows(new, batch)
+
+    rows = await batches.run_on_column_store(run, check)
+    await validate_checks(run, new, select_checks_to_validate(altered), rows)
+    run.ctx.temporary.remove(key)
+    add_temporary_table(run, new)
+    await run.ctx.temporary.apply([TableChange(new.id, upserts=rows)])
+    return _build_result(run, converter.rows)
 
 
 async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
@@ -74,7 +116,7 @@ async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
         if table.id in engine.crashed:
             raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
         if spec.keys_switch:
-            run.ctx.warn("Note", ER.ILLEGAL_HA, mysql_error(ER.ILLEGAL_HA, table.name).message)
+            run.note(ER.ILLEGAL_HA, table.name)
         if spec.has_order:
             run.ctx.warn(
                 "Warning", ER.UNKNOWN_ERROR, f"ORDER BY ignored, as the rows of '{table.name}' are stored in key order"
@@ -85,10 +127,13 @@ async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
             return await _alter_partitions(run, turn, table, spec.partitions, blocks=spec.blocks_writes)
         row_count = 0
         if spec.actions or spec.options or spec.force_rebuild:
-            substitute_engine(run, spec.options)
-            apply_implicit_timestamps(run, spec.columns, table)
-            relax_alteration(run, spec, table)
+            apply_session_defaults(run, spec, table)
+            relax_definition(run, spec, table)
             row_count = await _alter(run, turn, table, expand_functional_keys(run, table, spec))
+    return _build_result(run, row_count)
+
+
+def _build_result(run: DdlRun, row_count: int) -> Ok:
     return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
 
 
@@ -133,30 +178,28 @@ class _Alteration:
         """Alter the table, and return the number of rows that MySQL would report."""
         run, table, spec = self._run, self._table, self._spec
         altered = self._altered = await self._define(self._catalog)
-        if changes_used_default(table, altered):
+        if changes_used_default(altered):
             spec = self._spec = replace(spec, force_rebuild=True)
         require_primary_key(run, altered.table, spec)
-        check_altered_references(run, table, altered)
+        check_altered_references(run, altered)
         refuse_zero_defaults(run, [c for c in altered.table.columns if c not in table.columns])
         warn_about_missing_srids(run, altered.table, (index.name for index in table.indexes))
-        warn_about_definition(run, spec.options, altered.table, table, _find_renames(altered).values())
-        warn_about_copied_keys(run, spec, table, _find_renames(altered).values())
-        _build_delta(run, table, altered.table, altered)  # A taken name is reported before the rows are read.
+        warn_about_definition(run, spec.options, altered.table, table, altered.find_renames())
+        warn_about_copied_keys(run, spec, table, altered.find_renames())
+        _build_delta(run, altered.table, altered)  # A taken name is reported before the rows are read.
         # A table's counter never decreases on any instance, so lowering it requires a new id.
         lowers = altered.auto_increment is not None and altered.auto_increment < run.engine.auto_increment.peek(table)
-        is_redefined = needs_new_id(table, altered) or (lowers and table.auto_increment_column is not None)
-        has_row_work = is_redefined or spec.force_rebuild or self._reports_rows
+        is_redefined = needs_new_id(altered) or (lowers and table.auto_increment_column is not None)
+        has_row_work = is_redefined or spec.force_rebuild or would_mysql_copy(run, altered)
         row_count = await batches.count_rows(run, table) if has_row_work else 0
         is_large = row_count > batches.BATCH_ROWS
-        blocks = must_block_writes(table, altered) or spec.blocks_writes or self._turn.has_table
+        blocks = must_block_writes(altered) or spec.blocks_writes or self._turn.has_table
         if blocks or not is_large:
             await self._turn.lock_table()
-        await refuse_unrepeatable_defaults(run, table, altered)
-        if run.ctx.origin_server_id and await self._generates_ids():
-            await refuse_unordered_numbering(run, table)
+        await self._refuse_unsafe_for_replicas()
         if spec.force_rebuild or (is_redefined and not await self._can_keep_rows(is_large)):
             return await self._rebuild(row_count, is_large=is_large, blocks=blocks)
-        work = Validation(run, table, altered, is_online=is_large and not blocks, is_redefined=is_redefined)
+        work = Validation(run, altered, is_online=is_large and not blocks, is_redefined=is_redefined)
         return await self._execute(work, row_count)
 
     async def _define(self, catalog: Catalog) -> AlteredTable:
@@ -170,19 +213,26 @@ class _Alteration:
         with report_missing_unique_key(run):
             return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
 
-    @property
-    def _reports_rows(self) -> bool:
-        run = self._run
-        return would_mysql_copy(
-            self._table, self._altered, strict=run.strict, foreign_key_checks=run.foreign_key_checks
-        )
+    async def _refuse_unsafe_for_replicas(self) -> None:
+        """Raise 1674 if the statement would give the locked table other values on a replica than on its source."""
+        run, table = self._run, self._table
+        is_logged = run.engine.commit_log.binlog is not None and run.ctx.variables.get("sql_log_bin", True)
+        for position in list_computed_defaults(self._altered) if is_logged or run.ctx.origin_server_id else ():
+            column = self._altered.table.columns[position]
+            varies = any(_may_differ_on_replica(*call) for call in analyze_expression(column.default or "").calls)
+            if varies and await batches.count_rows(run, table):
+                raise mysql_error(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, column.name)
+        follows_source_order = run.ctx.origin_server_id and await self._generates_ids()
+        if follows_source_order and HIDDEN_KEY in table.position and await batches.count_rows(run, table) > 1:
+            reason = f"the source may have numbered the rows of '{table.name}' in another order"
+            raise MySQLError(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, "HY000", f"Statement is unsafe because {reason}")
 
     async def _can_keep_rows(self, is_large: bool) -> bool:
         run, table, altered = self._run, self._table, self._altered
-        if not can_alter_in_place(table, altered):
+        if not can_alter_in_place(altered):
             return False
         # Only a copy gets an index in DuckDB, which writes need if the row store can't hold the table.
-        if adds_unique_index(table, altered) and not (is_large and run.engine.row_store.may_hold(table)):
+        if adds_unique_index(altered) and not (is_large and run.engine.row_store.may_hold(table)):
             return False
         return not await self._generates_ids()
 
@@ -193,7 +243,7 @@ class _Alteration:
         column = self._altered.table.auto_increment_column
         if column is None:
             return False
-        if (source := find_origin(column.name, table, self._altered)) is None:
+        if (source := self._altered.find_origin(column.name)) is None:
             return True
         if source.auto_increment:
             return False
@@ -209,14 +259,14 @@ class _Alteration:
             ((blocks,),) = await batches.query(run, sql)
         is_online = is_large and not blocks
         for clause in self._spec.online_clauses:
-            if clause == "ALGORITHM=INSTANT" or must_block_writes(table, altered):
+            if clause == "ALGORITHM=INSTANT" or must_block_writes(altered):
                 how = "online" if is_online else "under an exclusive lock"
                 run.ctx.warn(
                     "Warning",
                     ER.ALTER_OPERATION_NOT_SUPPORTED_REASON,
                     f"{clause} was not followed: the table is copied {how}.",
                 )
-        copy = partial(Rebuild, run, table, is_online=is_online, is_forced=self._spec.force_rebuild)
+        copy = partial(Rebuild, run, is_online=is_online, is_forced=self._spec.force_rebuild)
         if has_old_keys(altered.table):
             warning_count = len(run.ctx.warnings)
             try:
@@ -233,9 +283,10 @@ class _Alteration:
     async def _execute(self, work: Validation, row_count: int) -> int:
         try:
             await process_rows(self._run, self._turn, work, row_count)
-            reported = await batches.count_rows(self._run, self._table) if self._reports_rows else 0
+            would_copy = would_mysql_copy(self._run, self._altered)
+            reported = await batches.count_rows(self._run, self._table) if would_copy else 0
             await self._commit(work)
-            warn_about_algorithm(self._run, self._spec, would_copy=self._reports_rows)
+            warn_about_algorithm(self._run, self._spec, would_copy=would_copy)
             if (target := self._altered.target) is not None:
                 warn_about_rename(self._run, target)
             return reported
@@ -261,7 +312,7 @@ class _Alteration:
             if run.catalog is not self._catalog and await self._define(run.catalog) != altered:
                 raise StalePlanError("the schema has changed")
             outcome = await work.finish(run.catalog.next_table_id)
-            delta = _build_delta(run, table, outcome.table, altered)
+            delta = _build_delta(run, outcome.table, altered)
             if outcome.hidden is not None:
                 delta = replace(delta, tables={**delta.tables, (outcome.hidden.database, outcome.hidden.name): None})
             if outcome.table.id != table.id:
@@ -269,22 +320,18 @@ class _Alteration:
             await run.commit(delta, outcome.statements, locked, outcome.changes)
 
 
-def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -> CatalogDelta:
-    catalog = run.catalog
+def _may_differ_on_replica(name: str, argument_count: int) -> bool:
+    return volatility_of(name, argument_count) is not Volatility.IMMUTABLE and not FUNCTIONS[name].is_replication_safe
+
+
+def _build_delta(run: DdlRun, new: Table, altered: AlteredTable) -> CatalogDelta:
+    catalog, table = run.catalog, altered.old
     key = (table.database, table.name)
     tables: dict[tuple[str, str], Table | None] = {key: new}
-    renames = {old.lower(): name for name, old in _find_renames(altered).items()}
-    if renames:
+    if renames := altered.find_renames():
         for child, _ in catalog.referencing.get(key, []):
-            if child is table:
-                continue  # its own foreign keys are already renamed
-            keys = tuple(
-                replace(f, ref_columns=tuple(renames.get(c.lower(), c) for c in f.ref_columns))
-                if (f.ref_database, f.ref_table) == key
-                else f
-                for f in child.foreign_keys
-            )
-            tables[child.database, child.name] = replace(child, foreign_keys=keys)
+            if child is not table:  # its own foreign keys are already renamed
+                tables[child.database, child.name] = rename_referenced_columns(child, table, renames)
     target = altered.target
     if target is None or target == key:
         return CatalogDelta(tables=tables)
@@ -294,12 +341,3 @@ def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -
     after = catalog.apply(CatalogDelta(tables=tables))
     moved = build_rename_delta(after, after.tables[key], target)
     return CatalogDelta(tables={**tables, **moved.tables}, triggers=moved.triggers)
-
-
-def _find_renames(altered: AlteredTable) -> dict[str, str]:
-    renames = {}
-    for column in altered.table.columns:
-        old = altered.origin.get(column.name.lower())
-        if old is not None and old != column.name:
-            renames[column.name] = old
-    return renames

@@ -7,28 +7,35 @@ is checked (alter_validation.py). As an extension, a clause may also refer to wh
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
 from aurora_mysql.catalog.duckdb_schema import KEYS_OPTION
-from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, HIDDEN_KEY, Catalog, Check, Column, Index, Table
 from aurora_mysql.catalog.shown_attributes import is_declared_btree
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.alter import AlterAction, AlterSpec
-from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec
+from aurora_mysql.sql.parse.ddl.columns import choose_text_type
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, KeySpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns, rename_columns
 from aurora_mysql.sql.statements.ddl.alter_validation import (
-    list_referencing_keys,
     refuse_broken_expressions,
     refuse_foreign_key_changes,
     refuse_lost_indexes,
 )
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable, keep_options
 from aurora_mysql.sql.statements.ddl.create import add_checks, filter_stored_options, resolve_engine
-from aurora_mysql.sql.statements.ddl.foreign_keys import add_foreign_key, check_self_references, drop_superseded_indexes
+from aurora_mysql.sql.statements.ddl.expression_checks import is_virtual
+from aurora_mysql.sql.statements.ddl.foreign_keys import (
+    add_foreign_key,
+    check_self_references,
+    drop_superseded_indexes,
+    list_referencing_keys,
+    rename_referenced_columns,
+)
 from aurora_mysql.sql.statements.ddl.spatial_indexes import refuse_srid_change
 from aurora_mysql.sql.statements.ddl.table_builder import (
     adapt_index,
@@ -38,14 +45,19 @@ from aurora_mysql.sql.statements.ddl.table_builder import (
     check_column_name,
     check_identifier,
     check_members,
-    choose_text_type,
-    find_hidden_columns,
     finish_table,
     to_binary_type,
 )
 
 _DEFAULT_CHARSET = ("utf8mb4", "utf8mb4_0900_ai_ci")
-_ADDED_LAST = ("add key", "add foreign key", "add check")
+#: The errors of the clauses that drop a key or constraint, in the order in which the clauses run. They precede DROP
+#: COLUMN, which would implicitly drop keys and checks.
+_DROP_ERRORS = {
+    "drop foreign key": ER.CANT_DROP_FIELD_OR_KEY,
+    "drop check": ER.CHECK_CONSTRAINT_NOT_FOUND,
+    "drop key": ER.CANT_DROP_FIELD_OR_KEY,
+    "drop constraint": ER.CONSTRAINT_NOT_FOUND,
+}
 
 
 def alter_definition(
@@ -53,49 +65,47 @@ def alter_definition(
 ) -> AlteredTable:
     """Apply all actions of `spec` to `table` and check the result."""
     altered = apply_column_clauses(table, spec, catalog, zone)
-    refuse_foreign_key_changes(table, altered.table, altered.origin, altered.redefined, catalog, checked=fk_checked)
-    later = [action for action in spec.actions if action.kind in _ADDED_LAST]
+    refuse_foreign_key_changes(altered, catalog, checked=fk_checked)
     added_indexes: dict[int, str] = {}
-    for position, action in enumerate(later):
+    for position, action in enumerate(spec.actions):
         if action.key is not None:
             _add_key(altered, action.key)
             added_indexes[position] = altered.table.indexes[-1].name
     altered.table = finish_table(altered.table)
-    _add_checks(altered, [action.check for action in later if action.check is not None], catalog)
-    for position, action in enumerate(later):
+    _add_checks(altered, [action.check for action in spec.actions if action.check is not None], catalog)
+    for position, action in enumerate(spec.actions):
         if action.foreign_key is not None:
             following = [name for at, name in added_indexes.items() if at > position]
             altered.table = add_foreign_key(altered.table, action.foreign_key, catalog, following, checked=fk_checked)
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
             check_self_references(altered.table, altered.new_foreign_keys[-1:])
-    refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
-    altered.table = keep_options(table, altered, spec)
+    refuse_lost_indexes(altered, catalog)
+    altered.table = keep_options(altered, spec)
     return altered
 
 
 def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: dt.tzinfo) -> AlteredTable:
     """Apply all clauses except those that add a key or constraint, without the checks on the finished table."""
     columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
-    altered = AlteredTable(replace(table, columns=columns), {c.name.lower(): c.name for c in columns}, zone)
+    altered = AlteredTable(table, replace(table, columns=columns), {c.name.lower(): c.name for c in columns}, zone)
     altered.requests_copy = spec.modifiers.get("ALGORITHM") == "COPY"
     _apply_options(altered, spec)
-    for kind, drop in _DROPS.items():
+    for kind in _DROP_ERRORS:
         for action in spec.actions:
             if action.kind == kind:
-                drop(altered, action)
+                _drop_constraint(altered, action)
     for action in spec.actions:
         if action.kind == "drop column":
             _drop_column(altered, action, spec, catalog)
     altered.btrees = {index.name for index in altered.table.indexes if is_declared_btree(table, index)}
-    rest = _alter_old_keys(altered, [action for action in spec.actions if action.kind in _ACTIONS], catalog)
-    for action in _alter_old_columns(altered, rest, catalog):
-        _ACTIONS[action.kind](altered, action, catalog)
+    for action in _alter_old_columns(altered, _alter_old_keys(altered, spec.actions)):
+        _apply_action(altered, action, catalog)
     for action in spec.actions:
         if action.kind == "convert":
             _convert_charset(altered, action)
     if not altered.table.columns:
         raise mysql_error(ER.CANT_REMOVE_ALL_FIELDS)
-    refuse_broken_expressions(table, altered.table, altered.origin, altered.redefined)
+    refuse_broken_expressions(altered)
     return altered
 
 
@@ -105,7 +115,7 @@ def _add_checks(altered: AlteredTable, specs: Sequence[CheckSpec], catalog: Cata
     altered.new_checks += [check.name for check in altered.table.checks[before:]]
 
 
-def _alter_old_keys(altered: AlteredTable, actions: Sequence[AlterAction], catalog: Catalog) -> list[AlterAction]:
+def _alter_old_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> list[AlterAction]:
     """Apply the clauses that name an existing key, with all renames simultaneous. Return the other clauses."""
     renames: dict[str, AlterAction] = {}
     rest = []
@@ -114,14 +124,14 @@ def _alter_old_keys(altered: AlteredTable, actions: Sequence[AlterAction], catal
         if action.kind == "rename key" and is_old:
             renames[action.name.lower()] = action
         elif action.kind == "key visibility" and is_old:
-            _set_key_visibility(altered, action, catalog)
+            _set_key_visibility(altered, action)
         else:
             rest.append(action)
     _rename_keys(altered, list(renames.values()))
     return rest
 
 
-def _alter_old_columns(altered: AlteredTable, actions: Sequence[AlterAction], catalog: Catalog) -> list[AlterAction]:
+def _alter_old_columns(altered: AlteredTable, actions: Sequence[AlterAction]) -> list[AlterAction]:
     """Apply the clauses that name an existing column, with all changes and renames simultaneous.
 
     Return the remaining work in order: the other clauses, and the positions and inline keys of changed columns.
@@ -138,11 +148,32 @@ def _alter_old_columns(altered: AlteredTable, actions: Sequence[AlterAction], ca
             if action.column is not None:
                 rest.append(replace(action, kind="finish column"))
         elif action.kind in ("column default", "column visibility") and is_old and name not in taken:
-            _ACTIONS[action.kind](altered, action, catalog)
+            _alter_column(altered, action)
         else:
             rest.append(action)
     _change_columns(altered, list(changes.values()))
     return rest
+
+
+def _apply_action(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+    """Apply a clause that takes effect in the order of the text. Ignore the others."""
+    match action.kind:
+        case "add column" if action.column is not None:
+            _add_column(altered, action.column)
+        case "change column" | "rename column":
+            _change_columns(altered, [action])
+        case "column default" | "column visibility":
+            _alter_column(altered, action)
+        case "rename key":
+            _rename_keys(altered, [action])
+        case "key visibility":
+            _set_key_visibility(altered, action)
+        case "check enforcement":
+            _set_check_enforcement(altered, action)
+        case "rename table":
+            altered.target = (action.target[0], check_identifier(action.target[1]))
+    if action.column is not None:
+        _finish_column(altered, action.column, catalog)
 
 
 def _apply_options(altered: AlteredTable, spec: AlterSpec) -> None:
@@ -165,21 +196,14 @@ def _apply_options(altered: AlteredTable, spec: AlterSpec) -> None:
         altered.auto_increment = int(options["AUTO_INCREMENT"])
 
 
-def _get_column(altered: AlteredTable, name: str, errno: int = ER.BAD_FIELD_ERROR) -> Column:
-    column = altered.table.column(name)
-    if column is None:
-        raise (
-            mysql_error(ER.CANT_DROP_FIELD_OR_KEY, name)
-            if errno == ER.CANT_DROP_FIELD_OR_KEY
-            else mysql_error(ER.BAD_FIELD_ERROR, name, altered.table.name)
-        )
+def _get_column(altered: AlteredTable, name: str) -> Column:
+    if (column := altered.table.column(name)) is None:
+        raise mysql_error(ER.BAD_FIELD_ERROR, name, altered.table.name)
     return column
 
 
-def _finish_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _finish_column(altered: AlteredTable, spec: ColumnSpec, catalog: Catalog) -> None:
     """Move an added or changed column to its position, and add its inline keys and checks."""
-    spec = action.column
-    assert spec is not None
     if spec.first or spec.after is not None:
         column = _get_column(altered, spec.name)
         columns = [c for c in altered.table.columns if c is not column]
@@ -201,9 +225,7 @@ def _find_position_after(altered: AlteredTable, columns: Sequence[Column], name:
     raise mysql_error(ER.BAD_FIELD_ERROR, name, altered.table.name)
 
 
-def _add_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    spec = action.column
-    assert spec is not None
+def _add_column(altered: AlteredTable, spec: ColumnSpec) -> None:
     table = altered.table
     if table.column(spec.name) is not None:
         raise mysql_error(ER.DUP_FIELDNAME, spec.name)
@@ -212,17 +234,10 @@ def _add_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) ->
     indexes = tuple(adapt_index(index, column) for index in table.indexes)
     altered.table = replace(table, columns=(*table.columns, column), indexes=indexes)
     altered.origin[column.name.lower()] = None
-    _finish_column(altered, action, catalog)
 
 
 def _is_primary(table: Table, name: str) -> bool:
     return table.primary is not None and name.lower() in {c.lower() for c in table.primary.columns}
-
-
-def _change_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    _change_columns(altered, [action])
-    if action.column is not None:
-        _finish_column(altered, action, catalog)
 
 
 def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
@@ -250,16 +265,14 @@ def _build_changed_column(altered: AlteredTable, action: AlterAction) -> Column:
         return replace(old, name=check_column_name(action.new_name))
     charset = (table.charset, table.collation)
     column = build_column(action.column, charset, altered.zone, primary=_is_primary(table, old.name))
-    _refuse_required_foreign_key(table, old, column)
+    for fk in table.foreign_keys if old.nullable and not column.nullable else ():
+        if old.name in fk.columns and "SET NULL" in (fk.on_delete, fk.on_update):
+            raise mysql_error(ER.FK_COLUMN_NOT_NULL, column.name, fk.name)
     refuse_srid_change(table, old, column)
-    if _is_virtual(old) != _is_virtual(column):
+    if is_virtual(old) != is_virtual(column):
         raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Changing the STORED status")
     _mark_redefined(altered, old)
     return column
-
-
-def _is_virtual(column: Column) -> bool:
-    return column.generated is not None and not column.generated_stored
 
 
 def _mark_redefined(altered: AlteredTable, column: Column) -> None:
@@ -268,39 +281,26 @@ def _mark_redefined(altered: AlteredTable, column: Column) -> None:
         altered.redefined.add(source.lower())
 
 
-def _refuse_required_foreign_key(table: Table, old: Column, new: Column) -> None:
-    for fk in table.foreign_keys:
-        if old.name in fk.columns and old.nullable and not new.nullable and "SET NULL" in (fk.on_delete, fk.on_update):
-            raise mysql_error(ER.FK_COLUMN_NOT_NULL, new.name, fk.name)
-
-
 def _rename_references(table: Table, names: Mapping[str, str]) -> Table:
     """Return `table` with new column `names` (by lower-case old name) in its keys, foreign keys and checks."""
 
-    def rename(columns: Sequence[str]) -> tuple[str, ...]:
-        return tuple(names.get(column.lower(), column) for column in columns)
+    def rename(column: str) -> str:
+        return names.get(column.lower(), column)
 
-    table_key = (table.database, table.name)
+    table = rename_referenced_columns(table, table, names)
     return replace(
         table,
         indexes=tuple(
-            replace(i, parts=tuple(replace(p, column=names.get(p.column.lower(), p.column)) for p in i.parts))
-            for i in table.indexes
+            replace(i, parts=tuple(replace(p, column=rename(p.column)) for p in i.parts)) for i in table.indexes
         ),
-        foreign_keys=tuple(
-            replace(
-                f,
-                columns=rename(f.columns),
-                ref_columns=rename(f.ref_columns) if (f.ref_database, f.ref_table) == table_key else f.ref_columns,
-            )
-            for f in table.foreign_keys
-        ),
+        foreign_keys=tuple(replace(fk, columns=tuple(map(rename, fk.columns))) for fk in table.foreign_keys),
         checks=tuple(replace(c, expression=rename_columns(c.expression, names)) for c in table.checks),
     )
 
 
 def _drop_column(altered: AlteredTable, action: AlterAction, spec: AlterSpec, catalog: Catalog) -> None:
-    old = _get_column(altered, action.name, ER.CANT_DROP_FIELD_OR_KEY)
+    if (old := altered.table.column(action.name)) is None:
+        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, action.name)
     table, name = altered.table, old.name.lower()
     for fk in table.foreign_keys:
         if old.name in fk.columns:
@@ -334,8 +334,8 @@ def _drop_column(altered: AlteredTable, action: AlterAction, spec: AlterSpec, ca
 def _is_replaced_in_index(spec: AlterSpec, name: str, index: Index) -> bool:
     """Return True if an added column `name` replaces the dropped one in `index`, unless that key is re-added."""
     added = [a.column for a in spec.actions if a.kind == "add column" and a.column is not None]
-    keys = {(a.key.name if a.key.kind != "PRIMARY" else "PRIMARY").lower() for a in spec.actions if a.key is not None}
-    if any(a.column is not None and a.column.primary for a in spec.actions):
+    keys = {"primary" if key.kind == "PRIMARY" else key.name.lower() for key in spec.keys}
+    if any(column.primary for column in spec.columns):
         keys.add("primary")
     return any(column.name.lower() == name for column in added) and index.name.lower() not in keys
 
@@ -361,27 +361,17 @@ def _find_index(altered: AlteredTable, name: str) -> Index | None:
     return next((i for i in altered.table.indexes if i.name.lower() == name.lower()), None)
 
 
-def _drop_key(altered: AlteredTable, action: AlterAction) -> None:
-    index = _find_index(altered, action.name)
-    if index is None:
-        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, action.name)
-    hidden = find_hidden_columns(altered.table.columns, index.columns)
-    for name in hidden:
-        altered.origin.pop(name)
-    altered.table = replace(
-        altered.table,
-        indexes=tuple(i for i in altered.table.indexes if i is not index),
-        columns=tuple(c for c in altered.table.columns if c.name.lower() not in hidden),
-    )
+def _get_index(altered: AlteredTable, name: str) -> Index:
+    if (index := _find_index(altered, name)) is None:
+        raise mysql_error(ER.KEY_DOES_NOT_EXITS, name, altered.table.name)
+    return index
 
 
 def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
     """Rename keys simultaneously, so that names can be swapped."""
     names = {}
     for action in actions:
-        index = _find_index(altered, action.name)
-        if index is None:
-            raise mysql_error(ER.KEY_DOES_NOT_EXITS, action.name, altered.table.name)
+        index = _get_index(altered, action.name)
         if "PRIMARY" in (index.name, action.new_name.upper()):
             raise mysql_error(ER.WRONG_NAME_FOR_INDEX, action.name if index.name == "PRIMARY" else action.new_name)
         names[index.name] = action.new_name
@@ -395,41 +385,31 @@ def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
     altered.btrees = {names.get(name, name) for name in altered.btrees}
 
 
-def _set_key_visibility(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    index = _find_index(altered, action.name)
-    if index is None:
-        raise mysql_error(ER.KEY_DOES_NOT_EXITS, action.name, altered.table.name)
+def _set_key_visibility(altered: AlteredTable, action: AlterAction) -> None:
+    index = _get_index(altered, action.name)
     changed = replace(index, visible=action.flag)
     altered.table = replace(altered.table, indexes=tuple(changed if i is index else i for i in altered.table.indexes))
 
 
-def _drop_foreign_key(altered: AlteredTable, action: AlterAction) -> None:
-    remaining = tuple(f for f in altered.table.foreign_keys if f.name.lower() != action.name.lower())
-    if len(remaining) == len(altered.table.foreign_keys):
-        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, action.name)
-    altered.table = replace(altered.table, foreign_keys=remaining)
-
-
-def _drop_check(altered: AlteredTable, action: AlterAction) -> None:
-    remaining = tuple(c for c in altered.table.checks if c.name.lower() != action.name.lower())
-    if len(remaining) == len(altered.table.checks):
-        raise mysql_error(ER.CHECK_CONSTRAINT_NOT_FOUND, action.name)
-    altered.table = replace(altered.table, checks=remaining)
-
-
 def _drop_constraint(altered: AlteredTable, action: AlterAction) -> None:
-    name = action.name.lower()
-    if any(f.name.lower() == name for f in altered.table.foreign_keys):
-        _drop_foreign_key(altered, action)
-    elif any(c.name.lower() == name for c in altered.table.checks):
-        _drop_check(altered, action)
-    elif (index := _find_index(altered, name)) is not None and index.declared_unique:
-        _drop_key(altered, action)
+    """Drop a foreign key, a check or a key. DROP CONSTRAINT looks for its name in that order."""
+    table, name = altered.table, action.name.lower()
+    is_any = action.kind == "drop constraint"
+    index = _find_index(altered, name)
+    if (is_any or action.kind == "drop foreign key") and any(fk.name.lower() == name for fk in table.foreign_keys):
+        altered.table = replace(table, foreign_keys=tuple(fk for fk in table.foreign_keys if fk.name.lower() != name))
+    elif (is_any or action.kind == "drop check") and any(check.name.lower() == name for check in table.checks):
+        altered.table = replace(table, checks=tuple(check for check in table.checks if check.name.lower() != name))
+    elif index is not None and (action.kind == "drop key" or (is_any and index.declared_unique)):
+        hidden = {one.lower() for one in index.columns if one.startswith(FUNCTIONAL_PREFIX)}
+        altered.origin = {new: old for new, old in altered.origin.items() if new not in hidden}
+        columns = tuple(c for c in table.columns if c.name.lower() not in hidden)
+        altered.table = replace(table, columns=columns, indexes=tuple(i for i in table.indexes if i is not index))
     else:
-        raise mysql_error(ER.CONSTRAINT_NOT_FOUND, action.name)
+        raise mysql_error(_DROP_ERRORS[action.kind], action.name)
 
 
-def _set_check_enforcement(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _set_check_enforcement(altered: AlteredTable, action: AlterAction) -> None:
     name = action.name.lower()
     if not any(c.name.lower() == name for c in altered.table.checks):
         raise mysql_error(ER.CHECK_CONSTRAINT_NOT_FOUND, action.name)
@@ -441,22 +421,17 @@ def _set_check_enforcement(altered: AlteredTable, action: AlterAction, catalog: 
         altered.new_checks.append(action.name)
 
 
-def _replace_column(altered: AlteredTable, old: Column, new: Column) -> None:
-    altered.table = replace(altered.table, columns=tuple(new if c is old else c for c in altered.table.columns))
-
-
-def _set_column_default(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _alter_column(altered: AlteredTable, action: AlterAction) -> None:
+    """Set a column's visibility or default."""
     column = _get_column(altered, action.name)
-    changed = apply_default(column, action.default_kind, action.default, altered.zone)
-    if column.generated is None:
-        changed = changed.with_default_dropped(not action.default_kind)
-        _mark_redefined(altered, column)
-    _replace_column(altered, column, changed)
-
-
-def _set_column_visibility(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    column = _get_column(altered, action.name)
-    _replace_column(altered, column, replace(column, invisible=not action.flag))
+    if action.kind == "column visibility":
+        changed = replace(column, invisible=not action.flag)
+    else:
+        changed = apply_default(column, action.default_kind, action.default, altered.zone)
+        if column.generated is None:
+            changed = changed.with_default_dropped(not action.default_kind)
+            _mark_redefined(altered, column)
+    altered.table = replace(altered.table, columns=tuple(changed if c is column else c for c in altered.table.columns))
 
 
 def _convert_charset(altered: AlteredTable, action: AlterAction) -> None:
@@ -482,31 +457,3 @@ def _convert_charset(altered: AlteredTable, action: AlterAction) -> None:
         if charset == "binary" and index.kind == "FULLTEXT":
             raise mysql_error(ER.BAD_FT_COLUMN, index.columns[0])
     altered.table = replace(altered.table, columns=tuple(columns))
-
-
-def _rename_table(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    altered.target = (action.target[0], check_identifier(action.target[1]))
-
-
-_Clause = Callable[[AlteredTable, AlterAction, Catalog], None]
-
-#: These run before DROP COLUMN, which would implicitly drop keys and checks.
-_DROPS = {
-    "drop foreign key": _drop_foreign_key,
-    "drop check": _drop_check,
-    "drop key": _drop_key,
-    "drop constraint": _drop_constraint,
-}
-
-_ACTIONS: dict[str, _Clause] = {
-    "add column": _add_column,
-    "change column": _change_column,
-    "rename column": _change_column,
-    "finish column": _finish_column,
-    "rename key": lambda altered, action, catalog: _rename_keys(altered, [action]),
-    "key visibility": _set_key_visibility,
-    "check enforcement": _set_check_enforcement,
-    "column default": _set_column_default,
-    "column visibility": _set_column_visibility,
-    "rename table": _rename_table,
-}

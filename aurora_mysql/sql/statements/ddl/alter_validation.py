@@ -2,53 +2,43 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ForeignKey, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, Table
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
-from aurora_mysql.sql.statements.ddl.foreign_keys import are_compatible, find_covering_index, find_parent_index
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
+from aurora_mysql.sql.statements.ddl.foreign_keys import (
+    are_compatible,
+    find_covering_index,
+    find_parent_index,
+    list_referencing_keys,
+)
 
 
-def list_referencing_keys(table: Table, catalog: Catalog) -> list[tuple[Table, ForeignKey]]:
-    """Return the foreign keys that refer to `table`. Its own come from `table`, which may be newer than `catalog`."""
-    name = (table.database, table.name)
-    others = [(child, fk) for child, fk in catalog.referencing.get(name, ()) if (child.database, child.name) != name]
-    return others + [(table, fk) for fk in table.foreign_keys if (fk.ref_database, fk.ref_table) == name]
-
-
-def refuse_broken_expressions(old: Table, new: Table, origin: Mapping[str, str | None], redefined: set[str]) -> None:
+def refuse_broken_expressions(altered: AlteredTable) -> None:
     """Reject dropping or renaming a column that an unchanged generated column, functional key or default reads.
-
-    `origin` and `redefined` are the fields of :class:`AlteredTable`.
 
     Raises:
         MySQLError: 3108, 3766, 3837.
     """
-    for column in new.columns:
-        source = origin.get(column.name.lower())
+    old, origin = altered.old, altered.origin
+    for source, column in altered.pair_columns():
         expression = column.generated or (column.default if column.default_is_expr else None)
-        if source is None or expression is None or source.lower() in redefined:
+        if source is None or expression is None or source.name.lower() in altered.redefined:
             continue
         for name in sorted(referenced_columns(expression)):
             base = old.column(name)
             if base is None or origin.get(name) == base.name:
                 continue
+            if column.generated is not None and column.name.startswith(FUNCTIONAL_PREFIX):
+                raise mysql_error(ER.DEPENDENT_BY_FUNCTIONAL_INDEX, base.name)
             if column.generated is not None:
-                raise mysql_error(
-                    ER.DEPENDENT_BY_FUNCTIONAL_INDEX
-                    if column.name.startswith(FUNCTIONAL_PREFIX)
-                    else ER.DEPENDENT_BY_GENERATED_COLUMN,
-                    base.name,
-                )
+                raise mysql_error(ER.DEPENDENT_BY_GENERATED_COLUMN, base.name)
             is_replaced = name in origin and base.name not in origin.values()
             if not is_replaced:
                 raise mysql_error(ER.DEPENDENT_BY_DEFAULT_GENERATED_VALUE, base.name, old.name)
 
 
-def refuse_foreign_key_changes(
-    old: Table, new: Table, origin: Mapping[str, str | None], redefined: set[str], catalog: Catalog, *, checked: bool
-) -> None:
+def refuse_foreign_key_changes(altered: AlteredTable, catalog: Catalog, *, checked: bool) -> None:
     """Reject redefining a column on either side of a foreign key with another type or collation.
 
     As in MySQL, the collation may change without foreign_key_checks, so that the tables can be converted one by one.
@@ -56,15 +46,15 @@ def refuse_foreign_key_changes(
     Raises:
         MySQLError: 3780 if the columns become incompatible, otherwise 1832 or 1833.
     """
-    current = {(origin[column.name.lower()] or "").lower(): column for column in new.columns}
-    staying = {fk.name for fk in new.foreign_keys}
-    links = [(old, fk, catalog.table(fk.ref_database, fk.ref_table)) for fk in old.foreign_keys if fk.name in staying]
+    old = altered.old
+    current = {source.name.lower(): column for source, column in altered.pair_columns() if source is not None}
+    links = [(old, fk, catalog.table(fk.ref_database, fk.ref_table)) for fk in altered.list_kept_foreign_keys()]
     links += [(child, fk, old) for child, fk in list_referencing_keys(old, catalog) if child is not old]
 
     def find(table: Table | None, name: str) -> tuple[Column | None, bool]:
         """Return a column as the statement leaves it, and True if the statement has changed its type."""
         before = None if table is None else table.column(name)
-        if table is None or before is None or table.id != old.id or name.lower() not in redefined:
+        if table is None or before is None or table.id != old.id or name.lower() not in altered.redefined:
             return before, False
         after = current[name.lower()]
         a, b = before.type, after.type
@@ -91,19 +81,11 @@ def refuse_foreign_key_changes(
                 )
 
 
-def refuse_lost_indexes(
-    old: Table, new: Table, origin: Mapping[str, str | None], added: Sequence[str], catalog: Catalog
-) -> None:
-    """Raise 1553 if a foreign key from or to this table, other than the `added` ones, loses its index."""
-    new_names = {source.lower(): name for name, source in origin.items() if source is not None}
-    staying = {fk.name for fk in new.foreign_keys} - set(added)
-    needed = [(find_covering_index, fk.columns) for fk in old.foreign_keys if fk.name in staying]
-    needed += [
-        (find_parent_index, fk.ref_columns)
-        for child, fk in list_referencing_keys(old, catalog)
-        if child is not old or fk.name in staying
-    ]
+def refuse_lost_indexes(altered: AlteredTable, catalog: Catalog) -> None:
+    """Raise 1553 if an existing foreign key from or to this table loses its index."""
+    needed = [(find_covering_index, fk.columns) for fk in altered.list_kept_foreign_keys()]
+    needed += [(find_parent_index, fk.ref_columns) for fk in altered.list_kept_references(catalog)]
     for find, columns in needed:
-        index = find(old, columns)
-        if index is not None and find(new, [new_names.get(c.lower(), c) for c in columns]) is None:
+        index = find(altered.old, columns)
+        if index is not None and find(altered.table, altered.to_new_names(columns)) is None:
             raise mysql_error(ER.DROP_INDEX_FK, index.name)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
 import datetime as dt
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.declared_collations import with_declared_collations
@@ -16,13 +16,13 @@ from aurora_mysql.catalog.shown_attributes import with_declared_btrees, with_dis
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec, TableSpec
-from aurora_mysql.sql.parse.ddl.stored_expressions import (
-    column_name_map,
-    referenced_columns,
-    restore_spelling,
-    strip_qualifiers,
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns, restore_spelling, strip_qualifiers
+from aurora_mysql.sql.statements.ddl.foreign_keys import (
+    add_foreign_key,
+    check_self_references,
+    find_last_number,
+    list_other_tables,
 )
-from aurora_mysql.sql.statements.ddl.foreign_keys import ImplicitNames, add_foreign_key, check_self_references
 from aurora_mysql.sql.statements.ddl.table_builder import (
     build_check,
     build_column,
@@ -42,7 +42,6 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
     for column in spec.columns:
         if column.primary:
             keys.insert(0, KeySpec("PRIMARY", "", [(column.name, None, False)]))
-    for column in spec.columns:
         if column.unique:
             keys.append(KeySpec("UNIQUE", "", [(column.name, None, False)]))
     primary = {part[0].lower() for key in keys if key.kind == "PRIMARY" for part in key.parts}
@@ -93,20 +92,17 @@ def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Ta
     """
     if not specs:
         return table
-    columns = column_name_map(table.columns)
     automatic = {c.name.lower() for c in table.columns if c.auto_increment}
-    implicit = ImplicitNames(table, "_chk_", [c.name for c in table.checks])
-    used = {c.name.lower() for c in table.checks}
-    for (schema, other), definition in catalog.tables.items():
-        if schema == table.database and other != table.name:
-            used |= {c.name.lower() for c in definition.checks}
+    prefix = f"{table.name}_chk_"
+    number = find_last_number(prefix, [c.name for c in table.checks])
+    used = {c.name.lower() for other in (table, *list_other_tables(table, catalog)) for c in other.checks}
     checks = list(table.checks)
     for spec in specs:
-        name = spec.name or implicit.next()
+        name = spec.name or f"{prefix}{number + 1}"
         if name.lower() in used:
             raise mysql_error(ER.CHECK_CONSTRAINT_DUP_NAME, name)
         expression = strip_qualifiers(spec.expression, table)
-        check = build_check(dataclasses.replace(spec, expression=expression), name, columns)
+        check = build_check(replace(spec, expression=expression), name, table)
         table = with_written_check(table, check, restore_spelling(check.expression, expression))
         used_columns = referenced_columns(check.expression)
         if spec.column and used_columns - {spec.column.lower()}:
@@ -115,8 +111,8 @@ def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Ta
             raise mysql_error(ER.CHECK_CONSTRAINT_REFERS_AUTO_INCREMENT_COLUMN, name)
         checks.append(check)
         used.add(name.lower())
-        implicit.add(name)
-    return dataclasses.replace(table, checks=tuple(checks))
+        number = max(number, find_last_number(prefix, [name]))
+    return replace(table, checks=tuple(checks))
 
 
 def resolve_engine(name: str) -> str:
@@ -146,14 +142,13 @@ def filter_stored_options(options: Mapping[str, str]) -> dict[str, str]:
 def build_table_like(source: Table, database: str, name: str, catalog: Catalog) -> Table:
     """Copy the definition of `source` for CREATE TABLE ... LIKE. As in MySQL, drop foreign keys and rename checks."""
     source = with_disabled_keys(source, False)
-    copy = dataclasses.replace(
+    return replace(
         with_current_keys(with_histograms(source, {}).with_new_storage(catalog.next_table_id)),
         database=database,
         name=check_identifier(name),
         foreign_keys=(),
-        checks=(),
+        checks=tuple(replace(c, name=f"{name}_chk_{n}") for n, c in enumerate(source.checks_by_name, 1)),
+        temporary=False,
         auto_increment=1,
         create_time_us=time.time_ns() // 1000,
     )
-    checks = tuple(dataclasses.replace(c, name=f"{name}_chk_{n}") for n, c in enumerate(source.checks_by_name, 1))
-    return dataclasses.replace(copy, checks=checks)

@@ -6,6 +6,7 @@ in use, so only DROP deletes them: DROP DATABASE accepts such a name, and CREATE
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from aurora_mysql.catalog.collations.charsets import resolve
@@ -13,24 +14,21 @@ from aurora_mysql.catalog.duckdb_schema import drop_table_statements
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
-from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, raise_or_note
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun
 from aurora_mysql.sql.statements.ddl.session_rules import get_server_charset
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
 from aurora_mysql.sql.statements.ddl.tables import refuse_referenced
 
 
-async def create_database(
-    run: DdlRun, name: str, if_not_exists: bool, charset: str | None, collation: str | None
-) -> Result:
+async def create_database(run: DdlRun, name: str, if_not_exists: bool, options: Mapping[str, str]) -> Result:
     check_identifier(name, ER.WRONG_DB_NAME)
     if name.lower() == "information_schema":
         raise mysql_error(ER.DBACCESS_DENIED_ERROR, run.ctx.user.user, run.ctx.user.host, name)
     async with run.lock_schema(name):
         if name.lower() in SYSTEM_SCHEMAS or name in run.catalog.databases:
-            raise_or_note(run, ER.DB_CREATE_EXISTS, name, lenient=if_not_exists)
+            run.raise_or_note(ER.DB_CREATE_EXISTS, name, lenient=if_not_exists)
             return Ok(affected_rows=1, warnings=1)
-        resolved = resolve(charset, collation, get_server_charset(run))
+        resolved = resolve(options.get("CHARSET"), options.get("COLLATE"), get_server_charset(run))
         has_leftovers = _has_leftovers(run.catalog, name)
         await run.commit(CatalogDelta(databases={name: Database(name, *resolved)}))
     if has_leftovers:
@@ -40,10 +38,10 @@ async def create_database(
     return Ok(affected_rows=1, warnings=int(has_leftovers))
 
 
-async def alter_database(run: DdlRun, name: str, charset: str | None, collation: str | None) -> Result:
+async def alter_database(run: DdlRun, name: str, options: Mapping[str, str]) -> Result:
     async with run.lock_schema(name):
         database = run.get_writable_schema(name)
-        resolved = resolve(charset, collation, (database.charset, database.collation))
+        resolved = resolve(options.get("CHARSET"), options.get("COLLATE"), (database.charset, database.collation))
         await run.commit(CatalogDelta(databases={database.name: Database(database.name, *resolved)}))
     return Ok(affected_rows=1)
 
@@ -54,12 +52,12 @@ async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
             raise mysql_error(ER.DBACCESS_DENIED_ERROR, run.ctx.user.user, run.ctx.user.host, name)
         raise mysql_error(ER.NO_SYSTEM_SCHEMA_ACCESS, name)
     engine, ctx = run.engine, run.ctx
-    async with reserve_names(engine, ctx, [name], database_mode="X"):
+    async with run.reserve_names([name], database_mode="X"):
         names = list(_remove_contents(run.catalog, name).tables) if _can_drop(run.catalog, name) else []
         async with engine.schema.with_names_exclusive(ctx, names, ()):
             catalog = run.catalog
             if not _can_drop(catalog, name):
-                return raise_or_note(run, ER.DB_DROP_EXISTS, name, lenient=if_exists)
+                return run.raise_or_note(ER.DB_DROP_EXISTS, name, lenient=if_exists)
             delta = _remove_contents(catalog, name)
             if not delta.tables.keys() <= set(names):
                 raise StalePlanError("the database has another table")

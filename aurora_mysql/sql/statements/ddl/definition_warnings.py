@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterator, Mapping
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Check, Column, ForeignKey, Index, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.builtins import select_names
@@ -21,10 +20,10 @@ from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression, re
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.portability.window import FormWarning
-from aurora_mysql.sql.statements.ddl.alter_validation import list_referencing_keys
-from aurora_mysql.sql.statements.ddl.foreign_keys import check_against_parent
+from aurora_mysql.sql.statements.ddl.expression_checks import is_virtual
+from aurora_mysql.sql.statements.ddl.foreign_keys import check_against_parent, find_parent, list_referencing_keys
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.ddl.table_builder import MAX_KEY_BYTES
+from aurora_mysql.sql.statements.ddl.table_builder import MAX_KEY_BYTES, get_char_bytes
 
 #: Expressions that are certainly not conditions. Of function calls, only IF and similar ones are recognized.
 _VALUES = (exp.Column, exp.Literal, exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.Case, exp.If, exp.Cast)
@@ -43,7 +42,7 @@ _NOT_IN_DEFAULTS = {
 def warn_about_definition(
     run: DdlRun, options: Mapping[str, str], new: Table, old: Table | None = None, renamed: Collection[str] = ()
 ) -> None:
-    """Add the warnings for a created or altered table. `renamed` has the old names of renamed columns."""
+    """Add the warnings for a created or altered table. `renamed` has the lower-case old names of renamed columns."""
     catalog = run.catalog
     known = set() if old is None else set(_find_problems(old, catalog))
     warnings = [problem for problem in _find_problems(new, catalog) if problem not in known]
@@ -51,7 +50,7 @@ def warn_about_definition(
         warnings = [warning for warning in warnings if warning[0] != ER.FK_NO_COLUMN_PARENT]
     for check in () if old is None else old.checks:
         is_kept = any(other.name == check.name for other in new.checks)
-        if is_kept and referenced_columns(check.expression) & {name.lower() for name in renamed}:
+        if is_kept and referenced_columns(check.expression).intersection(renamed):
             warnings.append(
                 extension(ER.DEPENDENT_BY_CHECK_CONSTRAINT, f"Renaming a column of the check constraint '{check.name}'")
             )
@@ -86,7 +85,7 @@ def warn_about_algorithm(run: DdlRun, spec: AlterSpec, *, would_copy: bool) -> N
     algorithm = spec.modifiers.get("ALGORITHM")
     is_reported = any(warning.errno == ER.ALTER_OPERATION_NOT_SUPPORTED_REASON for warning in run.ctx.warnings)
     if algorithm == "INSTANT" and "LOCK" in spec.modifiers:
-        run.ctx.warn("Warning", *extension(ER.WRONG_USAGE, "ALGORITHM=INSTANT with a LOCK clause"))
+        run.warn_about_extension(ER.WRONG_USAGE, "ALGORITHM=INSTANT with a LOCK clause")
     elif spec.online_clauses and (would_copy or algorithm == "COPY") and not is_reported:
         run.ctx.warn(
             "Warning",
@@ -100,12 +99,9 @@ def warn_about_copied_keys(run: DdlRun, spec: AlterSpec, old: Table, renamed: Co
     if spec.modifiers.get("ALGORITHM") == "COPY" and renamed:
         linked = {name.lower() for fk in old.foreign_keys for name in fk.columns}
         linked |= {name.lower() for _, fk in list_referencing_keys(old, run.catalog) for name in fk.ref_columns}
-        if not linked.isdisjoint(map(str.lower, renamed)):
-            run.ctx.warn(
-                "Warning",
-                *extension(
-                    ER.ALTER_OPERATION_NOT_SUPPORTED_REASON, "ALGORITHM=COPY with a renamed column of a foreign key"
-                ),
+        if not linked.isdisjoint(renamed):
+            run.warn_about_extension(
+                ER.ALTER_OPERATION_NOT_SUPPORTED_REASON, "ALGORITHM=COPY with a renamed column of a foreign key"
             )
 
 
@@ -130,7 +126,7 @@ def _option_warnings(options: Mapping[str, str], table: Table) -> Iterator[FormW
             yield extension(ER.ILLEGAL_HA, f"ROW_FORMAT={options['ROW_FORMAT']}")
         if options.get("KEY_BLOCK_SIZE", "0") not in ("0", "1", "2", "4", "8", "16"):
             yield extension(ER.ILLEGAL_HA, f"KEY_BLOCK_SIZE={options['KEY_BLOCK_SIZE']}")
-    if options.get("ENGINE", "InnoDB").lower() != "innodb":
+    else:
         yield ER.WARN_USING_OTHER_HANDLER, f"Using storage engine InnoDB for table '{table.name}'"
     if options.get("ENCRYPTION", "N").upper() == "Y":
         yield (
@@ -207,33 +203,26 @@ def _column_problems(table: Table) -> Iterator[FormWarning]:
                 ER.WARN_DEPRECATED_FLOAT_AUTO_INCREMENT,
                 f"AUTO_INCREMENT for the floating point column '{column.name}' is deprecated in MySQL 8.0.",
             )
-        if _is_virtual(column) and table.primary is not None and column.name in table.primary.columns:
+        if is_virtual(column) and table.primary is not None and column.name in table.primary.columns:
             yield extension(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "A virtual generated column in a primary key")
-
-
-def _is_virtual(column: Column | None) -> bool:
-    return column is not None and column.generated is not None and not column.generated_stored
-
-
-def _reads_computed_default(column: Column, table: Table) -> bool:
-    return any(one and one.default_is_expr for one in map(table.column, referenced_columns(column.default or "")))
 
 
 def _default_problems(column: Column, table: Table) -> Iterator[FormWarning]:
     facts = analyze_expression(column.default or "")
     if facts.has_variable:
         yield extension(ER.DEFAULT_VAL_GENERATED_VARIABLES, f"A variable in the default of '{column.name}'")
+    names = sorted(referenced_columns(column.default or ""))
+    computed = [name for name in names if (one := table.column(name)) is not None and one.default_is_expr]
     for name, _ in facts.calls:
-        if name == "default" and not _reads_computed_default(column, table):
+        if name == "default" and not computed:
             continue
         if name in _NOT_IN_DEFAULTS or is_aggregate_name(name):
             yield extension(
                 _NOT_IN_DEFAULTS.get(name, ER.INVALID_GROUP_FUNC_USE),
                 f"The function {name} in the default of '{column.name}'",
             )
-    for name in sorted(referenced_columns(column.default or "")):
-        position = table.position.get(name, -1)
-        if position >= table.position[column.name.lower()] and table.columns[position].default_is_expr:
+    for name in computed:
+        if table.position[name] >= table.position[column.name.lower()]:
             yield extension(
                 ER.DEFAULT_VAL_GENERATED_NON_PRIOR,
                 f"A later column with an expression in the default of '{column.name}'",
@@ -244,16 +233,13 @@ def _key_part_problems(index: Index, table: Table) -> Iterator[FormWarning]:
     max_part_bytes = 767 if table.options.get("ROW_FORMAT") in ("COMPACT", "REDUNDANT") else MAX_KEY_BYTES
     for part in index.parts:
         declared = table.columns[table.position[part.column.lower()]].type
-        size_bytes = (part.length or declared.length or 0) * CHARSETS[declared.charset or "binary"].max_bytes
+        size_bytes = (part.length or declared.length or 0) * get_char_bytes(declared)
         max_bytes = 255 if declared.name in ("tinytext", "tinyblob") else max_part_bytes
         if size_bytes > max_bytes:
             yield extension(ER.TOO_LONG_KEY, f"A part of over {max_bytes} bytes in the key '{index.name}'")
         elif declared.length == 0:
-            errno = (
-                ER.WRONG_KEY_COLUMN_FUNCTIONAL_INDEX
-                if part.column.startswith(FUNCTIONAL_PREFIX)
-                else ER.WRONG_KEY_COLUMN
-            )
+            is_functional = part.column.startswith(FUNCTIONAL_PREFIX)
+            errno = ER.WRONG_KEY_COLUMN_FUNCTIONAL_INDEX if is_functional else ER.WRONG_KEY_COLUMN
             yield extension(errno, f"An empty part in the key '{index.name}'")
 
 
@@ -278,12 +264,11 @@ def _foreign_key_problems(table: Table, catalog: Catalog) -> Iterator[FormWarnin
     """Check the keys from and to `table`. Those to it may have been defined before it existed."""
     links: list[tuple[Table, ForeignKey, Table]] = [(*link, table) for link in list_referencing_keys(table, catalog)]
     for fk in table.foreign_keys:
-        parent = catalog.table(fk.ref_database, fk.ref_table)
-        if parent is not None and (parent.database, parent.name) != (table.database, table.name):
+        if (parent := find_parent(table, fk, catalog)) is not None and parent is not table:
             links.append((table, fk, parent))
     for child, fk, parent in links:
         columns = list(map(child.column, fk.columns))
-        if any(map(_is_virtual, [*columns, *map(parent.column, fk.ref_columns)])):
+        if any(map(is_virtual, [*columns, *map(parent.column, fk.ref_columns)])):
             yield extension(ER.FK_CANNOT_USE_VIRTUAL_COLUMN, f"A virtual column in the foreign key '{fk.name}'")
         if "SET NULL" in (fk.on_delete, fk.on_update) and any(column and not column.nullable for column in columns):
             yield extension(ER.FK_COLUMN_NOT_NULL, f"A NOT NULL column that '{fk.name}' sets to NULL")

@@ -12,6 +12,10 @@ from aurora_mysql.sql.functions.registry import FUNCTIONS, Volatility
 from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression, referenced_columns
 
 
+def is_virtual(column: Column | None) -> bool:
+    return column is not None and column.generated is not None and not column.generated_stored
+
+
 def check_deterministic(expression: str, column: str) -> None:
     """Reject a non-deterministic expression for the generated `column`.
 
@@ -48,26 +52,23 @@ def check_generated(columns: Sequence[Column]) -> None:
     later = {c.name.lower() for c in columns if c.generated is not None}
     auto_increment = {c.name.lower() for c in columns if c.auto_increment}
     for column in columns:
-        if column.generated is None:
-            names = referenced_columns(column.default or "") if column.default_is_expr else set()
+        if column.generated is not None:
+            check_builtin_calls(column.generated, ER.GENERATED_COLUMN_NAMED_FUNCTION_IS_NOT_ALLOWED, column.name)
+            names = referenced_columns(column.generated)
+            if names & later:
+                raise mysql_error(ER.GENERATED_COLUMN_NON_PRIOR)
+            if names & auto_increment:
+                if column.name.startswith(FUNCTIONAL_PREFIX):
+                    raise mysql_error(ER.FUNCTIONAL_INDEX_REF_AUTO_INCREMENT, _get_index_name(column.name))
+                raise mysql_error(ER.GENERATED_COLUMN_REF_AUTO_INC, column.name)
+            later.discard(column.name.lower())
+        elif column.default_is_expr and column.default:
+            names = referenced_columns(column.default)
             if names & later:
                 raise mysql_error(ER.DEFAULT_VAL_GENERATED_NON_PRIOR, column.name)
             if names & auto_increment:
                 raise mysql_error(ER.DEFAULT_VAL_GENERATED_REF_AUTO_INC, column.name)
-            if column.default_is_expr:
-                check_builtin_calls(
-                    column.default or "", ER.DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED, column.name
-                )
-            continue
-        check_builtin_calls(column.generated, ER.GENERATED_COLUMN_NAMED_FUNCTION_IS_NOT_ALLOWED, column.name)
-        names = referenced_columns(column.generated)
-        if names & later:
-            raise mysql_error(ER.GENERATED_COLUMN_NON_PRIOR)
-        if names & auto_increment:
-            if column.name.startswith(FUNCTIONAL_PREFIX):
-                raise mysql_error(ER.FUNCTIONAL_INDEX_REF_AUTO_INCREMENT, _get_index_name(column.name))
-            raise mysql_error(ER.GENERATED_COLUMN_REF_AUTO_INC, column.name)
-        later.discard(column.name.lower())
+            check_builtin_calls(column.default, ER.DEFAULT_VAL_GENERATED_NAMED_FUNCTION_IS_NOT_ALLOWED, column.name)
 
 
 def check_builtin_calls(expression: str, errno: int, name: str) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, ForeignKey, Index, IndexPart, Table
@@ -11,6 +11,26 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, KeySpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.ddl.table_builder import generate_index_name, sort_indexes
+
+
+def list_referencing_keys(table: Table, catalog: Catalog) -> list[tuple[Table, ForeignKey]]:
+    """Return the foreign keys that refer to `table`. Its own come from `table`, which may be newer than `catalog`."""
+    name = (table.database, table.name)
+    others = [(child, fk) for child, fk in catalog.referencing.get(name, ()) if (child.database, child.name) != name]
+    return others + [(table, fk) for fk in table.foreign_keys if (fk.ref_database, fk.ref_table) == name]
+
+
+def list_other_tables(table: Table, catalog: Catalog) -> list[Table]:
+    """Return the other tables of the database, with which `table` shares the names of constraints."""
+    return [
+        one for (database, name), one in catalog.tables.items() if database == table.database and name != table.name
+    ]
+
+
+def find_parent(table: Table, fk: ForeignKey, catalog: Catalog) -> Table | None:
+    """Return the table that a foreign key of `table` refers to. That may be `table`, which `catalog` may lack."""
+    name = (fk.ref_database, fk.ref_table)
+    return table if name == (table.database, table.name) else catalog.table(*name)
 
 
 def add_foreign_key(
@@ -25,18 +45,14 @@ def add_foreign_key(
         MySQLError: 1072, 1215, 1239, 1822, 1824, 1826, 1830, 3734, 3780.
     """
     fk = _build_foreign_key(table, spec)
-    for key, other in catalog.tables.items():
-        if key[0] == table.database and key != (table.database, table.name):
-            _refuse_duplicate(fk.name, other.foreign_keys)
-    _refuse_duplicate(fk.name, table.foreign_keys)
-    parent_is_self = (fk.ref_database, fk.ref_table) == (table.database, table.name)
-    parent = table if parent_is_self else catalog.table(fk.ref_database, fk.ref_table)
-    if parent is None:
-        if checked:
-            _check_parent_names(fk)
-            raise mysql_error(ER.FK_CANNOT_OPEN_PARENT, fk.ref_table)
-    else:
-        fk = _resolve_parent_columns(table, fk, parent) if parent_is_self else check_against_parent(table, fk, parent)
+    for other in (table, *list_other_tables(table, catalog)):
+        if any(existing.name.lower() == fk.name.lower() for existing in other.foreign_keys):
+            raise mysql_error(ER.FK_DUP_NAME, fk.name)
+    if (parent := find_parent(table, fk, catalog)) is not None:
+        fk = _resolve_parent_columns(table, fk, parent) if parent is table else check_against_parent(table, fk, parent)
+    elif checked:
+        _check_parent_names(fk)
+        raise mysql_error(ER.FK_CANNOT_OPEN_PARENT, fk.ref_table)
     return _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk, later_indexes)
 
 
@@ -58,16 +74,12 @@ def _check_parent_names(fk: ForeignKey) -> None:
             raise mysql_error(errno, name)
 
 
-def _refuse_duplicate(name: str, existing: Sequence[ForeignKey]) -> None:
-    if any(f.name.lower() == name.lower() for f in existing):
-        raise mysql_error(ER.FK_DUP_NAME, name)
-
-
 def _build_foreign_key(table: Table, spec: ForeignKeySpec) -> ForeignKey:
     label = spec.name or spec.index_name or "foreign key without name"
     if not spec.ref_columns or len(spec.ref_columns) != len(spec.columns):
         raise mysql_error(ER.WRONG_FK_DEF, label, "Key reference and table reference don't match")
-    name = spec.name or ImplicitNames(table, "_ibfk_", [f.name for f in table.foreign_keys]).next()
+    prefix = f"{table.name}_ibfk_"
+    name = spec.name or f"{prefix}{find_last_number(prefix, [fk.name for fk in table.foreign_keys]) + 1}"
     if len(name) > 64:
         raise mysql_error(ER.TOO_LONG_IDENT, name)
     columns = []
@@ -129,10 +141,8 @@ def are_compatible(a: ColumnType, b: ColumnType) -> bool:
 
 def _covers(index: Index, columns: Sequence[str]) -> bool:
     """Return True if `index` starts with `columns`, in order and without prefix lengths."""
-    if index.kind != "BTREE":
-        return False
-    parts = index.parts[: len(columns)]
-    return [p.column.lower() for p in parts] == [c.lower() for c in columns] and all(p.length is None for p in parts)
+    leading = [(part.column.lower(), part.length) for part in index.parts[: len(columns)]]
+    return index.kind == "BTREE" and leading == [(name.lower(), None) for name in columns]
 
 
 def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey, later_indexes: Collection[str]) -> Table:
@@ -142,9 +152,9 @@ def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey, late
     if find_covering_index(table, fk.columns) is not None:
         return table
     taken = [i.name for i in table.indexes]
-    requested = spec.name or spec.index_name
-    name = requested if requested and requested.lower() not in {t.lower() for t in taken} else ""
-    name = name or generate_index_name(fk.columns[0], taken)
+    name = spec.name or spec.index_name
+    if not name or name.lower() in map(str.lower, taken):
+        name = generate_index_name(fk.columns[0], taken)
     index = Index(name, tuple(IndexPart(c) for c in fk.columns), generated=True)
     # The sorts are stable, and unique indexes come first wherever they were defined.
     indexes = sorted((*table.indexes, index), key=lambda i: i.name in later_indexes and not i.declared_unique)
@@ -165,24 +175,20 @@ def drop_superseded_indexes(indexes: Sequence[Index], key: KeySpec) -> tuple[Ind
     )
 
 
-class ImplicitNames:
-    """Generates constraint names of the form ``<table><infix><n>``, continuing after the largest existing number."""
+def find_last_number(prefix: str, names: Iterable[str]) -> int:
+    """Return the largest number that follows `prefix` in the `names` of constraints, or 0 if none does."""
+    matches = (re.fullmatch(re.escape(prefix) + r"(\d+)", name, re.IGNORECASE) for name in names)
+    return max((int(match[1]) for match in matches if match), default=0)
 
-    def __init__(self, table: Table, infix: str, existing: Iterable[str]) -> None:
-        self._prefix = table.name + infix
-        self._pattern = re.compile(re.escape(self._prefix) + r"(\d+)", re.IGNORECASE)
-        self._last = 0
-        for name in existing:
-            self.add(name)
 
-    def add(self, name: str) -> None:
-        """Record a name that is in use."""
-        numbered = self._pattern.fullmatch(name)
-        if numbered is not None:
-            self._last = max(self._last, int(numbered[1]))
-
-    def next(self) -> str:
-        return f"{self._prefix}{self._last + 1}"
+def rename_referenced_columns(child: Table, parent: Table, names: Mapping[str, str]) -> Table:
+    """Return `child` with new column `names` (by lower-case old name) in its foreign keys to `parent`."""
+    keys = []
+    for fk in child.foreign_keys:
+        if (fk.ref_database, fk.ref_table) == (parent.database, parent.name):
+            fk = replace(fk, ref_columns=tuple(names.get(name.lower(), name) for name in fk.ref_columns))
+        keys.append(fk)
+    return replace(child, foreign_keys=tuple(keys))
 
 
 def rename_definition(table: Table, target: tuple[str, str]) -> Table:

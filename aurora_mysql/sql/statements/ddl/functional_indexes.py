@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import dataclasses
 import itertools
-from collections.abc import Sequence
+from dataclasses import replace
 
 from sqlglot import exp
 
@@ -13,92 +12,76 @@ from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.compiler.queries import describe_query
-from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.alter import AlterAction, AlterSpec
 from aurora_mysql.sql.parse.ddl.array_cast import try_parse_array_cast
 from aurora_mysql.sql.parse.ddl.nodes import EXPRESSION_PREFIX, ColumnSpec, KeySpec, TableSpec
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.parse.ddl.stored_expressions import (
-    analyze_expression,
-    canonicalize,
-    column_name_map,
-    strip_qualifiers,
-)
+from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.statements.ddl.alter_definition import apply_column_clauses
 from aurora_mysql.sql.statements.ddl.create import build_table
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.ddl.table_builder import finish_table, generate_index_name
+from aurora_mysql.sql.statements.ddl.table_builder import finish_table, generate_index_name, normalize_expression
 from aurora_mysql.sql.type_rules.types import result_type
 
 
-def is_functional(key: KeySpec) -> bool:
+def _is_functional(key: KeySpec) -> bool:
     return any(column.startswith(EXPRESSION_PREFIX) for column, _, _ in key.parts)
 
 
 def add_functional_columns(run: DdlRun, spec: TableSpec, database: Database) -> TableSpec:
     """Return `spec` with a hidden column for each functional key part."""
-    if not any(is_functional(key) for key in spec.keys):
+    if not any(map(_is_functional, spec.keys)):
         return spec
-    bare = dataclasses.replace(spec, keys=[], foreign_keys=[], checks=[])
-    for column in bare.columns:
-        if column.auto_increment:
-            bare.keys.append(KeySpec("KEY", "", [(column.name, None, False)]))
+    automatic = [KeySpec("KEY", "", [(column.name, None, False)]) for column in spec.columns if column.auto_increment]
+    bare = replace(spec, keys=automatic, foreign_keys=[], checks=[])
     base = build_table(bare, database, Catalog(next_table_id=1), run.zone, fk_checked=False)
-    keys, added = extract_hidden_columns(run, base, spec.keys, [])
-    return dataclasses.replace(spec, keys=keys, columns=[*spec.columns, *added])
+    taken = [key.name for key in spec.keys]
+    columns = list(spec.columns)
+    keys = [_extract_hidden_columns(run, base, key, taken, columns) for key in spec.keys]
+    return replace(spec, keys=keys, columns=columns)
 
 
 def expand_functional_keys(run: DdlRun, table: Table, spec: AlterSpec) -> AlterSpec:
     """Return `spec` with each functional key part replaced by an added hidden column."""
-    keys = [action for action in spec.actions if action.key is not None and is_functional(action.key)]
-    if not keys:
+    if not any(map(_is_functional, spec.keys)):
         return spec
     bare = apply_column_clauses(table, spec, Catalog(), run.zone).table
-    taken = [index.name for index in bare.indexes] + [a.key.name for a in spec.actions if a.key is not None]
+    taken = [index.name for index in bare.indexes] + [key.name for key in spec.keys]
     # The expressions need only the columns, and the keys may not be valid before all of them are added.
-    columns = tuple(dataclasses.replace(column, auto_increment=False) for column in bare.columns)
-    base = finish_table(dataclasses.replace(bare, columns=columns, indexes=(), foreign_keys=(), checks=()))
-    expanded = dataclasses.replace(spec, actions=list(spec.actions))
-    for action in keys:
-        assert action.key is not None, "these were chosen by their keys"
-        (key,), added = extract_hidden_columns(run, base, [action.key], taken)
-        taken.append(key.name)
-        expanded.actions[expanded.actions.index(action)] = dataclasses.replace(action, key=key)
-        for column in added:
-            expanded.add("add column", column=column)
-    return expanded
+    columns = tuple(replace(column, auto_increment=False) for column in bare.columns)
+    base = finish_table(replace(bare, columns=columns, indexes=(), foreign_keys=(), checks=()))
+    added: list[ColumnSpec] = []
+    actions = [
+        replace(action, key=_extract_hidden_columns(run, base, action.key, taken, added)) if action.key else action
+        for action in spec.actions
+    ]
+    return replace(spec, actions=actions + [AlterAction("add column", column=column) for column in added])
 
 
-def extract_hidden_columns(
-    run: DdlRun, table: Table, keys: Sequence[KeySpec], taken: Sequence[str]
-) -> tuple[list[KeySpec], list[ColumnSpec]]:
-    """Return `keys` with expressions replaced by hidden columns, and the columns to add.
+def _extract_hidden_columns(
+    run: DdlRun, table: Table, key: KeySpec, taken: list[str], columns: list[ColumnSpec]
+) -> KeySpec:
+    """Return `key` with its expressions replaced by hidden columns, which are added to `columns`.
 
-    `table` has the columns that the expressions may read; `taken` lists the key names in use.
+    `table` has the columns that the expressions may read. `taken` lists the key names in use, and gets the new one.
 
     Raises:
         MySQLError: 1054, 3756, 3757, 3762, and errors in the expression.
     """
-    rewritten: list[KeySpec] = []
-    added: list[ColumnSpec] = []
-    used = {name.lower() for name in taken} | {k.name.lower() for k in keys if k.name}
-    for key in keys:
-        if not is_functional(key):
-            rewritten.append(key)
-            continue
-        if key.kind == "PRIMARY":
-            raise mysql_error(ER.FUNCTIONAL_INDEX_PRIMARY_KEY)
-        name = key.name or generate_index_name("functional_index", list(used))
-        used.add(name.lower())
-        parts: list[tuple[str, int | None, bool]] = []
-        for number, (column, length, descending) in enumerate(key.parts):
-            if column.startswith(EXPRESSION_PREFIX):
-                hidden = _build_hidden_column(run, table, name, number, column[len(EXPRESSION_PREFIX) :])
-                added.append(hidden)
-                column = hidden.name
-            parts.append((column, length, descending))
-        rewritten.append(dataclasses.replace(key, name=name, parts=parts))
-    return rewritten, added
+    if not _is_functional(key):
+        return key
+    if key.kind == "PRIMARY":
+        raise mysql_error(ER.FUNCTIONAL_INDEX_PRIMARY_KEY)
+    name = key.name or generate_index_name("functional_index", taken)
+    taken.append(name)
+    parts = []
+    for number, (column, length, descending) in enumerate(key.parts):
+        if column.startswith(EXPRESSION_PREFIX):
+            columns.append(_build_hidden_column(run, table, name, number, column.removeprefix(EXPRESSION_PREFIX)))
+            column = columns[-1].name
+        parts.append((column, length, descending))
+    return replace(key, name=name, parts=parts)
 
 
 def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expression: str) -> ColumnSpec:
@@ -109,11 +92,7 @@ def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expre
     expression, array_type = array_cast or (expression, None)
     if facts.has_subquery or any(call.name == "values" for call in facts.calls):
         raise mysql_error(ER.FUNCTIONAL_INDEX_FUNCTION_IS_NOT_ALLOWED, key)
-    text = canonicalize(
-        strip_qualifiers(expression, table),
-        column_name_map(table.columns),
-        lambda unknown: mysql_error(ER.BAD_FIELD_ERROR, unknown, "functional index"),
-    )
+    text = normalize_expression(expression, table, "functional index")
     root = parse_one_mysql(f"SELECT ({text})").expressions[0].unnest()
     if isinstance(root, exp.Tuple):
         raise mysql_error(ER.FUNCTIONAL_INDEX_ROW_VALUE_IS_NOT_ALLOWED, key)

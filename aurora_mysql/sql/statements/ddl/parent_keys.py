@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from aurora_mysql.catalog.engine_versions import MYSQL_84
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Index, Table
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.statements.ddl.alter_validation import list_referencing_keys
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
+from aurora_mysql.sql.statements.ddl.foreign_keys import find_parent
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 
 
@@ -23,18 +23,15 @@ def check_created_references(run: DdlRun, table: Table) -> None:
         check_waiting_children(run, run.catalog, (table.database, table.name), table)
 
 
-def check_altered_references(run: DdlRun, old: Table, altered: AlteredTable) -> None:
+def check_altered_references(run: DdlRun, altered: AlteredTable) -> None:
     """Check the foreign keys that ALTER TABLE adds, or whose unique key it removes. Raises 6125 and 1553."""
     if not _is_checked(run):
         return
     new = altered.table
     _check_own_keys(run, new, [fk for fk in new.foreign_keys if fk.name in altered.new_foreign_keys])
-    staying = {fk.name for fk in new.foreign_keys}.difference(altered.new_foreign_keys)
-    new_names = {source.lower(): name for name, source in altered.origin.items() if source is not None}
-    for child, fk in list_referencing_keys(old, run.catalog):
-        index = _find_unique_key(old, fk.ref_columns)
-        columns = [new_names.get(name.lower(), name) for name in fk.ref_columns]
-        if index is not None and (child is not old or fk.name in staying) and _find_unique_key(new, columns) is None:
+    for fk in altered.list_kept_references(run.catalog):
+        index = _find_unique_key(altered.old, fk.ref_columns)
+        if index is not None and _find_unique_key(new, altered.to_new_names(fk.ref_columns)) is None:
             _refuse_or_warn(run, fk, mysql_error(ER.DROP_INDEX_FK, index.name))
     if altered.target is not None:
         check_waiting_children(run, run.catalog, altered.target, new)
@@ -71,9 +68,7 @@ def _is_restricted(run: DdlRun) -> bool:
 
 def _check_own_keys(run: DdlRun, table: Table, keys: Iterable[ForeignKey]) -> None:
     for fk in keys:
-        name = (fk.ref_database, fk.ref_table)
-        parent = table if name == (table.database, table.name) else run.catalog.table(*name)
-        if parent is not None:
+        if (parent := find_parent(table, fk, run.catalog)) is not None:
             _check_key(run, fk, parent)
 
 
@@ -85,8 +80,7 @@ def _check_key(run: DdlRun, fk: ForeignKey, parent: Table) -> None:
 def _refuse_or_warn(run: DdlRun, fk: ForeignKey, error: MySQLError) -> None:
     if _is_restricted(run):
         raise error
-    warning = mysql_error(ER.WARN_DEPRECATED_NON_STANDARD_KEY, fk.name)
-    run.ctx.warn("Warning", warning.errno, warning.message)
+    run.warn(ER.WARN_DEPRECATED_NON_STANDARD_KEY, fk.name)
     run.services.count_deprecated_use("fk_on_non_standard_key")
 
 

@@ -10,6 +10,9 @@ from dataclasses import dataclass
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database, Table
 from aurora_mysql.catalog.stored_programs import Creation
 from aurora_mysql.catalog.values.zero_date import DateRules
+from aurora_mysql.core.lock_names import name_database_lock, name_new_table_lock
+from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.ddl_lock import holds_ddl_lock
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
@@ -19,8 +22,8 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 from aurora_mysql.sql.statements.transactions.table_locks import follow_schema_change
 
 SYSTEM_SCHEMAS = {"information_schema", "mysql", "performance_schema", "sys"}
@@ -67,6 +70,9 @@ class DdlRun:
             raise mysql_error(ER.NO_SUCH_TABLE, schema, name)
         return table
 
+    def find_temporary_table(self, database: str, name: str) -> Table | None:
+        return self.ctx.temporary.tables.get((database or self.database, name))
+
     @property
     def foreign_key_checks(self) -> bool:
         value = self.ctx.variables.get("foreign_key_checks", 1)
@@ -91,10 +97,70 @@ class DdlRun:
         needs = RequiredPrivileges()
         return PlanContext(catalog, database or self.database, self.ctx, self.engine, self.services, sql, needs=needs)
 
+    @asynccontextmanager
+    async def open_transaction(self) -> AsyncIterator[Transaction]:
+        """Yield a transaction that reads the latest committed state. It is rolled back unless the caller commits."""
+        transaction = self.engine.begin(self.ctx, isolation="READ-COMMITTED", autocommit=True)
+        try:
+            yield transaction
+        finally:
+            await transaction.rollback()
+
+    def warn(self, errno: int, *args: object) -> None:
+        """Report error `errno` as a warning."""
+        self.ctx.warn("Warning", errno, mysql_error(errno, *args).message)
+
+    def warn_about_extension(self, errno: int, form: str) -> None:
+        """Warn about a `form` that MySQL rejects with `errno`."""
+        self.ctx.warn("Warning", *extension(errno, form))
+
+    def note(self, errno: int, *args: object) -> Ok:
+        """Report error `errno` as a note and return OK."""
+        self.ctx.warn("Note", errno, mysql_error(errno, *args).message)
+        return Ok(warnings=1)
+
+    def raise_or_note(self, errno: int, *args: object, lenient: bool) -> Ok:
+        """Raise error `errno`, or report it as a note if the statement has IF [NOT] EXISTS."""
+        if not lenient:
+            raise mysql_error(errno, *args)
+        return self.note(errno, *args)
+
     def refuse_read_only(self) -> None:
         """Raise 1792 in a read-only session. A read-only transaction has ended with the implicit commit."""
         if self.services.variables.get("transaction_read_only", self.ctx):
             raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
+
+    @asynccontextmanager
+    async def reserve_names(
+        self, databases: Collection[str], tables: Collection[tuple[str, str]] = (), *, database_mode: LockMode = "S"
+    ) -> AsyncIterator[None]:
+        """Lock `databases` and the databases of `tables` in `database_mode`, then the names of `tables` exclusively.
+
+        These locks make statements wait for each other as in MySQL, without stopping the schema changes of other names.
+        They prove nothing about the catalog: every statement still validates its change while it holds the DDL lock.
+
+        They precede all other locks of a schema change. A session that already has some of those takes none, because
+        the holder of a name may be waiting for it.
+
+        Raises:
+            MySQLError: 1205, 1213, 1223, 1317, 1836.
+        """
+        engine, ctx = self.engine, self.ctx
+        if not engine.is_writer:
+            raise mysql_error(ER.READ_ONLY_MODE)
+        if ctx.table_locks or ctx.draft is not None or holds_ddl_lock(engine, ctx):
+            yield
+            return
+        owner, timeout_s = engine.locks.create_owner(ctx), engine.get_metadata_timeout_s(ctx)
+        try:
+            await engine.global_read_lock.acquire_write_intent(owner, timeout_s)
+            for database in sorted({*databases, *(database for database, _ in tables)}):
+                await engine.locks.acquire(owner, name_database_lock(database), database_mode, timeout_s)
+            for name in sorted(tables):
+                await engine.locks.acquire(owner, name_new_table_lock(*name), "X", timeout_s)
+            yield
+        finally:
+            engine.locks.release_all(owner)
 
     @asynccontextmanager
     async def lock_schema(
@@ -110,7 +176,7 @@ class DdlRun:
         """
         engine, ctx = self.engine, self.ctx
         async with (
-            reserve_names(engine, ctx, [self.resolve_schema(name) for name in databases], new_names),
+            self.reserve_names([self.resolve_schema(name) for name in databases], new_names),
             engine.schema.with_names_exclusive(ctx, tables, ())
             if ctx.draft is None
             else engine.schema.with_table_exclusive(
@@ -146,14 +212,13 @@ class DdlPlan:
     """The `Plan` of a schema statement, which runs `action`."""
 
     columns: list[ResultColumn] | None = None
-    writes = True
-    is_ddl = True
     needs_transaction = False
     cacheable = False
 
-    def __init__(self, plan_ctx: PlanContext, action: Action, *, commits: bool = True) -> None:
-        """With `commits` False the statement changes only the session: it runs on readers and does not commit."""
-        self.is_ddl = self.writes = commits
+    def __init__(self, plan_ctx: PlanContext, action: Action, *, commits: bool = True, writes: bool = True) -> None:
+        """Unless the statement `writes`, it also runs on readers. Unless it `commits`, it changes only the session."""
+        self.is_ddl = commits
+        self.writes = commits and writes
         self._engine, self._services, self._database = plan_ctx.engine, plan_ctx.services, plan_ctx.database
         self._action = action
 
@@ -162,19 +227,6 @@ class DdlPlan:
         if self.writes and not ctx.temporary.tables:  # otherwise the statement may change only a temporary table
             run.refuse_read_only()
         return await self._action(run)
-
-
-def ok_with_note(run: DdlRun, errno: int, *args: object) -> Ok:
-    """Report error `errno` as a note and return OK."""
-    run.ctx.warn("Note", errno, mysql_error(errno, *args).message)
-    return Ok(warnings=1)
-
-
-def raise_or_note(run: DdlRun, errno: int, *args: object, lenient: bool) -> Ok:
-    """Raise error `errno`, or report it as a note if the statement has IF [NOT] EXISTS."""
-    if not lenient:
-        raise mysql_error(errno, *args)
-    return ok_with_note(run, errno, *args)
 
 
 def capture_creation(run: DdlRun, definer: str, database: str, now_us: int) -> Creation:

@@ -52,17 +52,22 @@ from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 _SCRATCH_KEY = ("#", "#filling")
 
 
+def add_temporary_table(run: DdlRun, table: Table, key: tuple[str, str] | None = None) -> TemporaryRows:
+    """Give the session an empty temporary table under its name or `key`, in the place of an earlier one."""
+    rows = run.engine.temporary_rows(table)
+    run.ctx.temporary.add(table, rows, run.engine.forget_table, key=key)
+    return rows
+
+
 @asynccontextmanager
 async def open_scratch_table(run: DdlRun, table: Table) -> AsyncIterator[TemporaryRows]:
     """Create a temporary copy of `table`'s definition that SQL cannot name. Write to the yielded object's `table`."""
     scratch = dataclasses.replace(table.with_new_storage(next_temporary_id()), temporary=True)
-    rows = run.engine.temporary_rows(scratch)
-    temporary = run.ctx.temporary
-    temporary.add(scratch, rows, run.engine.forget_table, key=_SCRATCH_KEY)
+    rows = add_temporary_table(run, scratch, _SCRATCH_KEY)
     try:
         yield rows
     finally:
-        temporary.remove(_SCRATCH_KEY)
+        run.ctx.temporary.remove(_SCRATCH_KEY)
 
 
 @dataclass
@@ -126,14 +131,8 @@ async def run_select(
 def _mark_stored_items(query: Node, outputs: Sequence[OutputColumn], declared: Sequence[ColumnSpec]) -> None:
     """Make the query return the instant for a TIMESTAMP column, and all digits of a quotient for a declared column."""
     kinds = {column.name.lower(): column.type.name for column in declared}
-    TIMESTAMP_TARGETS.set(
-        query,
-        [
-            at
-            for at, output in enumerate(outputs)
-            if output.type.kind == "datetime" and kinds.get(output.name.lower()) in (None, "timestamp")
-        ],
-    )
+    datetimes = {at: output.name.lower() for at, output in enumerate(outputs) if output.type.kind == "datetime"}
+    TIMESTAMP_TARGETS.set(query, [at for at, name in datetimes.items() if kinds.get(name) in (None, "timestamp")])
     for item in query.expressions:
         if item.alias.lower() in kinds:
             EXACT.set(item.this, True)
@@ -199,7 +198,8 @@ async def insert_selected(run: DdlRun, spec: TableSpec, table: Table, selected: 
         except BaseException:
             open_transaction.rollback_to_mark(mark)
             raise
-    async with _inserting(run, spec, table, selected) as (result, transaction):
+    async with run.open_transaction() as transaction:
+        result = await _insert(run, spec, table, selected, transaction)
         await transaction.commit()
         return result
 
@@ -208,19 +208,9 @@ async def build_changes(
     run: DdlRun, spec: TableSpec, scratch: Table, selected: SelectResult
 ) -> tuple[Ok, list[TableChange]]:
     """Return the changes that would insert the query's rows into an empty scratch table."""
-    async with _inserting(run, spec, scratch, selected) as (result, transaction):
+    async with run.open_transaction() as transaction:
+        result = await _insert(run, spec, scratch, selected, transaction)
         return result, await transaction.own_rows(scratch).collect_changes(ChangeSpool(run.engine.directory))
-
-
-@asynccontextmanager
-async def _inserting(
-    run: DdlRun, spec: TableSpec, table: Table, selected: SelectResult
-) -> AsyncIterator[tuple[Ok, Transaction]]:
-    transaction = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
-    try:
-        yield await _insert(run, spec, table, selected, transaction), transaction
-    finally:
-        await transaction.rollback()
 
 
 async def _insert(run: DdlRun, spec: TableSpec, table: Table, selected: SelectResult, transaction: Transaction) -> Ok:

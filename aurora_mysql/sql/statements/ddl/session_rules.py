@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
-from aurora_mysql.catalog.model import ColumnType, Table
-from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.catalog.collations.charsets import get_charset, get_collation, resolve
+from aurora_mysql.catalog.model import ColumnType, Database, Table
+from aurora_mysql.catalog.type_names import CHARACTER_TYPES
+from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
+from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
-from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
+from aurora_mysql.sql.parse.ddl.columns import choose_text_type
+from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, KeySpec, TableSpec
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.statements.ddl.create import ENGINES
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.table_builder import MAX_KEY_BYTES, MAX_ROW_BYTES, check_members, get_char_bytes
 
 _GENERATED_KEY = "my_row_id"
 #: These engines don't store their own rows, so an InnoDB table can't stand in for them.
@@ -27,13 +31,15 @@ def get_server_charset(run: DdlRun) -> tuple[str, str]:
     return charset.name, collation.name if collation.charset == charset.name else charset.default_collation
 
 
-def substitute_engine(run: DdlRun, options: dict[str, str]) -> None:
-    """Replace an unknown ENGINE option, with a warning, unless sql_mode has NO_ENGINE_SUBSTITUTION."""
-    name = options.get("ENGINE", "InnoDB")
+def apply_session_defaults(run: DdlRun, spec: TableSpec | AlterSpec, table: Table | None = None) -> None:
+    """Replace an unknown ENGINE unless sql_mode forbids that, and run :func:`apply_implicit_timestamps`."""
+    name = spec.options.get("ENGINE", "InnoDB")
     is_unknown = name.lower() not in ENGINES and name.lower() not in _UNSUPPORTED_ENGINES
     if is_unknown and SqlMode.NO_ENGINE_SUBSTITUTION not in run.ctx.settings.sql_mode:
-        run.ctx.warn("Warning", ER.UNKNOWN_STORAGE_ENGINE, mysql_error(ER.UNKNOWN_STORAGE_ENGINE, name).message)
-        options["ENGINE"] = "MyISAM"  # like every engine that dumps contain, it is stored as InnoDB with warning 1266
+        run.warn(ER.UNKNOWN_STORAGE_ENGINE, name)
+        # Like every engine that dumps contain, it is stored as InnoDB with warning 1266.
+        spec.options["ENGINE"] = "MyISAM"
+    apply_implicit_timestamps(run, spec.columns, table)
 
 
 def apply_implicit_timestamps(run: DdlRun, specs: Iterable[ColumnSpec], table: Table | None = None) -> None:
@@ -85,3 +91,68 @@ def require_primary_key(run: DdlRun, table: Table, alter: AlterSpec | None = Non
     only_renames = alter is not None and not alter.options and {a.kind for a in alter.actions} == {"rename table"}
     if table.primary is None and not only_renames and run.ctx.get_variable("sql_require_primary_key"):
         raise mysql_error(ER.TABLE_WITHOUT_PK)
+
+
+def relax_definition(run: DdlRun, spec: TableSpec | AlterSpec, base: Database | Table) -> None:
+    """Adjust the columns and keys of `spec` that only strict mode rejects, and warn about each.
+
+    `base` is the database of a new table, or the table that is being altered.
+    """
+    if run.strict:
+        return
+    default = resolve(spec.options.get("CHARSET"), spec.options.get("COLLATE"), (base.charset, base.collation))
+    types = {column.name.lower(): column.type for column in base.columns} if isinstance(base, Table) else {}
+    for column in spec.columns:
+        declared = column.type
+        if declared.name in CHARACTER_TYPES:
+            charset, collation = resolve(column.charset, None if column.binary_collation else column.collation, default)
+            declared = replace(declared, charset=charset, collation=None if column.binary_collation else collation)
+        types[column.name.lower()] = declared
+        _relax_column(run, column, declared)
+        column.comment = _shorten_comment(
+            run, column.comment, f"field '{column.name}'", ER.TOO_LONG_FIELD_COMMENT, 1024
+        )
+    if "COMMENT" in spec.options:
+        spec.options["COMMENT"] = _shorten_comment(
+            run, spec.options["COMMENT"], f"table '{spec.name}'", ER.TOO_LONG_TABLE_COMMENT, 2048
+        )
+    for key in spec.keys:
+        key.comment = _shorten_comment(run, key.comment, f"index '{key.name}'", ER.TOO_LONG_INDEX_COMMENT, 1024)
+        if key.kind == "KEY":  # a shorter unique key would reject other rows
+            _shorten_key(run, key, types)
+
+
+def _shorten_comment(run: DdlRun, comment: str, owner: str, errno: int, max_chars: int) -> str:
+    if len(comment) > max_chars:
+        run.ctx.warn("Warning", errno, f"Comment for {owner} is too long (max = {max_chars})")
+    return comment[:max_chars]
+
+
+def _relax_column(run: DdlRun, spec: ColumnSpec, declared: ColumnType) -> None:
+    size_bytes = (declared.length or 0) * get_char_bytes(declared)
+    if spec.default_kind == "literal" and (declared.name in TEXT_BYTES or declared.name == "json"):
+        # MariaDB's dumps contain such defaults. MySQL would drop them, but accepts them as expressions.
+        spec.default_kind = "expression"
+        run.warn(ER.BLOB_CANT_HAVE_DEFAULT, spec.name)
+    elif declared.name in ("varchar", "varbinary") and size_bytes > MAX_ROW_BYTES and spec.default_kind != "literal":
+        family = "text" if declared.name == "varchar" else "blob"
+        spec.type = ColumnType(choose_text_type(size_bytes).replace("text", family))
+        run.ctx.warn(
+            "Note", ER.AUTO_CONVERT, f"Converting column '{spec.name}' from {declared.name.upper()} to {family.upper()}"
+        )
+    elif declared.name in ("enum", "set"):
+        spec.may_repeat_members = True
+        try:
+            check_members(spec.name, declared)
+        except MySQLError as error:
+            run.ctx.warn("Note", error.errno, error.message)
+
+
+def _shorten_key(run: DdlRun, key: KeySpec, types: Mapping[str, ColumnType]) -> None:
+    for position, (name, length, descending) in enumerate(key.parts):
+        if (declared := types.get(name.lower())) is not None:
+            max_bytes = min(MAX_KEY_BYTES, TEXT_BYTES.get(declared.name, MAX_KEY_BYTES))
+            max_length = max_bytes // get_char_bytes(declared)
+            if (length or declared.length or 0) > max_length and (length or 0) <= (declared.length or length or 0):
+                key.parts[position] = (name, max_length, descending)
+                run.warn(ER.TOO_LONG_KEY, max_bytes)

@@ -8,7 +8,10 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import KeySpec
+from aurora_mysql.sql.statements.ddl.expression_checks import is_virtual
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
+
+_ON_VIRTUAL_COLUMN = "Spatial index on virtual generated column"
 
 
 def is_spatial_key(key: KeySpec, columns: Sequence[Column]) -> bool:
@@ -22,9 +25,9 @@ def is_spatial_key(key: KeySpec, columns: Sequence[Column]) -> bool:
     if key.kind == "FULLTEXT" or not (has_geometry or key.kind == "SPATIAL"):
         return False
     if key.kind in ("PRIMARY", "UNIQUE"):
-        virtual = {column.name.lower() for column in columns if column.generated and not column.generated_stored}
+        virtual = {column.name.lower() for column in columns if is_virtual(column)}
         if key.parts[0][0].lower() in virtual:
-            raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Spatial index on virtual generated column")
+            raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, _ON_VIRTUAL_COLUMN)
         raise mysql_error(ER.SPATIAL_UNIQUE_INDEX)
     if len(key.parts) > 1:
         raise mysql_error(ER.TOO_MANY_KEY_PARTS, 1)
@@ -40,19 +43,16 @@ def check_spatial_indexes(table: Table) -> None:
     """Raise 1252, 1687 or 3106 if a SPATIAL index can't have its column, and 1170 if another index has a geometry."""
     for index in table.indexes:
         for column in filter(None, map(table.column, index.columns)):
+            is_geometry = column.type.name in GEOMETRY_TYPES
             if index.kind != "SPATIAL":
-                if column.type.name in GEOMETRY_TYPES:
-                    raise (
-                        mysql_error(ER.SPATIAL_UNIQUE_INDEX)
-                        if index.unique
-                        else mysql_error(ER.BLOB_KEY_WITHOUT_LENGTH, column.name)
-                    )
-            elif column.type.name not in GEOMETRY_TYPES:
+                if is_geometry and index.unique:
+                    raise mysql_error(ER.SPATIAL_UNIQUE_INDEX)
+                if is_geometry:
+                    raise mysql_error(ER.BLOB_KEY_WITHOUT_LENGTH, column.name)
+            elif not is_geometry:
                 raise mysql_error(ER.SPATIAL_MUST_HAVE_GEOM_COL)
-            elif column.generated is not None and not column.generated_stored:
-                raise mysql_error(
-                    ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Spatial index on virtual generated column"
-                )
+            elif is_virtual(column):
+                raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, _ON_VIRTUAL_COLUMN)
             elif column.nullable:
                 raise mysql_error(ER.SPATIAL_CANT_HAVE_NULL)
 
@@ -70,8 +70,4 @@ def warn_about_missing_srids(run: DdlRun, table: Table, old_index_names: Iterabl
     for index in table.indexes:
         column = table.column(index.columns[0])
         if index.kind == "SPATIAL" and index.name not in known and column is not None and column.type.srid is None:
-            run.ctx.warn(
-                "Warning",
-                ER.WARN_USELESS_SPATIAL_INDEX,
-                mysql_error(ER.WARN_USELESS_SPATIAL_INDEX, column.name).message,
-            )
+            run.warn(ER.WARN_USELESS_SPATIAL_INDEX, column.name)

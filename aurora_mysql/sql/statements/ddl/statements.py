@@ -2,30 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
-from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
-from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
+from aurora_mysql.sql.parse.ddl.columns import parse_charset_option
+from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec
+from aurora_mysql.sql.parse.ddl.printer import replace_spans
 from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_index_type, parse_key_parts
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.ddl import databases, tables
 from aurora_mysql.sql.statements.ddl.alter import alter_table
-from aurora_mysql.sql.statements.ddl.plan import DdlPlan
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun
 from aurora_mysql.sql.statements.ddl.programs.routines import plan_routine
-from aurora_mysql.sql.statements.ddl.temporary import create_temporary, drop_temporary
-from aurora_mysql.sql.statements.ddl.views import plan_create_view, plan_drop_view
+from aurora_mysql.sql.statements.ddl.views import drop_views, plan_create_view
 from aurora_mysql.sql.statements.transactions.statements import commit
 
 _SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
@@ -40,7 +36,7 @@ _UNSUPPORTED = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPA
                 "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip
 
 #: The only system table that a statement can change.
-DIGEST_TABLE = ("performance_schema", "events_statements_summary_by_digest")
+_DIGEST_TABLE = ("performance_schema", "events_statements_summary_by_digest")
 #: Maximum length of a token in a definition. No valid column default is longer in any notation.
 _MAX_LITERAL_LENGTH = 1 << 18
 
@@ -65,11 +61,8 @@ def plan_ddl(statement: Statement, plan_ctx: PlanContext) -> Plan:
 
 def _find_object_kind(tokens: list[str]) -> str:
     """Return the object type of a CREATE, ALTER, DROP or RENAME, skipping options such as DEFINER, or '' if unknown."""
-    for token in tokens[1:_MAX_OPTION_TOKENS]:
-        word = token.upper()
-        if word in _SCHEMA_OBJECTS or word in _OTHER_OBJECTS:
-            return word
-    return ""
+    words = map(str.upper, tokens[1:_MAX_OPTION_TOKENS])
+    return next((word for word in words if word in _SCHEMA_OBJECTS or word in _OTHER_OBJECTS), "")
 
 
 def plan_schema_change(text: str, plan_ctx: PlanContext) -> Plan:
@@ -81,62 +74,72 @@ def plan_schema_change(text: str, plan_ctx: PlanContext) -> Plan:
         )
     if SqlMode.REAL_AS_FLOAT in plan_ctx.settings.sql_mode:
         cur.tokens = [replace(t, text="FLOAT", value="FLOAT") if t.upper == "REAL" else t for t in cur.tokens]
-    keyword = cur.accept_any("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME")
-    if keyword == "CREATE":
-        return _plan_create(cur, plan_ctx)
-    if keyword == "ALTER":
-        return _plan_alter(cur, plan_ctx)
-    if keyword == "DROP":
-        return _plan_drop(cur, plan_ctx)
-    if keyword == "TRUNCATE":
-        cur.accept_word("TABLE")
-        name = cur.expect_name()
-        cur.expect_end()
-        plan_ctx.require_on_table("DROP", name[0] or plan_ctx.database, name[1])
-        if ((name[0] or plan_ctx.database).lower(), name[1].lower()) == DIGEST_TABLE:
-            return TruncateDigestsPlan(plan_ctx.services)
-        if ((name[0] or plan_ctx.database).lower(), name[1].lower()) == ("performance_schema", "host_cache"):
-            return ActionPlan(commit)  # This replaces FLUSH HOSTS in MySQL 8.4. The table is always empty here.
-        return DdlPlan(plan_ctx, lambda run: tables.truncate_table(run, name))
-    if keyword == "RENAME" and (cur.accept_any("TABLE", "TABLES")):
-        pairs = []
-        while True:
-            old = cur.expect_name()
-            cur.expect_word("TO")
-            new = cur.expect_name()
-            pairs.append((old, new))
-            for privilege in ("ALTER", "DROP"):
-                plan_ctx.require(privilege, old[0] or plan_ctx.database, old[1])
-            _require_rename_target(plan_ctx, new)
-            if not cur.accept_op(","):
-                break
-        cur.expect_end()
-        return DdlPlan(plan_ctx, lambda run: tables.rename_tables(run, pairs))
-    raise cur.syntax_error()
+    return _PLANNERS[cur.expect_any(*_PLANNERS)](cur, plan_ctx)
 
 
-def _require_rename_target(plan_ctx: PlanContext, new: tuple[str, str]) -> None:
-    """Require the privileges for renaming a table to `new`."""
-    for privilege in ("CREATE", "INSERT"):
-        plan_ctx.require(privilege, new[0] or plan_ctx.database, new[1])
+def _require(plan_ctx: PlanContext, database: str, table: str, *privileges: str) -> None:
+    """Require `privileges` on a name that never refers to a temporary table."""
+    for privilege in privileges:
+        plan_ctx.require(privilege, database or plan_ctx.database, table)
 
 
 def _require_references(plan_ctx: PlanContext, database: str, key: ForeignKeySpec) -> None:
     """Require REFERENCES, because a foreign key reveals the parent's values and can block deletes."""
-    plan_ctx.require("REFERENCES", key.ref_database or database or plan_ctx.database, key.ref_table)
+    _require(plan_ctx, key.ref_database or database, key.ref_table, "REFERENCES")
 
 
-def _parse_table(cur: TokenCursor, plan_ctx: PlanContext) -> TableSpec:
+def _plan_truncate(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    cur.accept_word("TABLE")
+    database, name = cur.expect_name()
+    cur.expect_end()
+    plan_ctx.require_on_table("DROP", database or plan_ctx.database, name)
+    key = ((database or plan_ctx.database).lower(), name.lower())
+    if key == _DIGEST_TABLE:
+        return DdlPlan(plan_ctx, _clear_digests, writes=False)
+    if key == ("performance_schema", "host_cache"):
+        return ActionPlan(commit)  # This replaces FLUSH HOSTS in MySQL 8.4. The table is always empty here.
+    return DdlPlan(plan_ctx, lambda run: tables.truncate_table(run, (database, name)))
+
+
+async def _clear_digests(run: DdlRun) -> Result:
+    run.services.flush_digests().clear()
+    return Ok()
+
+
+def _plan_rename(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    cur.expect_any("TABLE", "TABLES")
+    pairs: list[tuple[tables.Name, tables.Name]] = []
+    while not pairs or cur.accept_op(","):
+        old = cur.expect_name()
+        cur.expect_word("TO")
+        new = cur.expect_name()
+        pairs.append((old, new))
+        _require(plan_ctx, *old, "ALTER", "DROP")
+        _require(plan_ctx, *new, "CREATE", "INSERT")
+    cur.expect_end()
+    return DdlPlan(plan_ctx, lambda run: tables.rename_tables(run, pairs))
+
+
+def _plan_create_table(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    is_temporary = cur.accept_word("TEMPORARY")
+    cur.expect_word("TABLE")
     spec = parse_create_table(cur)
     if not plan_ctx.settings.backslash_escapes:
         # The statement's backslashes have been escaped, but its query is split again according to the sql_mode.
-        query, parts, end = spec.select, [], 0
-        for token in tokenize(query):
-            if token.kind == "string":
-                parts += [query[end : token.start], query[token.start : token.end].replace("\\\\", "\\")]
-                end = token.end
-        spec.select = "".join(parts) + query[end:]
-    return spec
+        spans = [(token.start, token.end) for token in tokenize(spec.select) if token.kind == "string"]
+        edits = [(start, end, spec.select[start:end].replace("\\\\", "\\")) for start, end in spans]
+        spec.select = replace_spans(spec.select, edits)
+    if is_temporary:
+        plan_ctx.require("CREATE TEMPORARY TABLES", spec.database or plan_ctx.database)
+    else:
+        for privilege in ("CREATE", "INSERT") if spec.select else ("CREATE",):
+            _require(plan_ctx, spec.database, spec.name, privilege)
+        for key in spec.foreign_keys:
+            _require_references(plan_ctx, spec.database, key)
+    if spec.like is not None:
+        plan_ctx.require_on_table("SELECT", spec.like[0] or plan_ctx.database, spec.like[1])
+    create = tables.create_temporary if is_temporary else tables.create_table
+    return DdlPlan(plan_ctx, lambda run: create(run, spec), commits=not is_temporary)
 
 
 def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -145,25 +148,11 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if cur.accept_any("DATABASE", "SCHEMA"):
         if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
         name = cur.expect_database()
-        charset, collation = _parse_database_options(cur)
+        options = _parse_database_options(cur)
         plan_ctx.require("CREATE", name)
-        return DdlPlan(plan_ctx, lambda run: databases.create_database(run, name, if_not_exists, charset, collation))
-    if cur.accept_word("TEMPORARY"):
-        cur.expect_word("TABLE")
-        spec = _parse_table(cur, plan_ctx)
-        plan_ctx.require("CREATE TEMPORARY TABLES", spec.database or plan_ctx.database)
-        if spec.like is not None:
-            plan_ctx.require_on_table("SELECT", spec.like[0] or plan_ctx.database, spec.like[1])
-        return DdlPlan(plan_ctx, lambda run: create_temporary(run, spec), commits=False)
-    if cur.accept_word("TABLE"):
-        spec = _parse_table(cur, plan_ctx)
-        for privilege in ("CREATE", "INSERT") if spec.select else ("CREATE",):
-            plan_ctx.require(privilege, spec.database or plan_ctx.database, spec.name)
-        for key in spec.foreign_keys:
-            _require_references(plan_ctx, spec.database, key)
-        if spec.like is not None:
-            plan_ctx.require_on_table("SELECT", spec.like[0] or plan_ctx.database, spec.like[1])
-        return DdlPlan(plan_ctx, lambda run: tables.create_table(run, spec))
+        return DdlPlan(plan_ctx, lambda run: databases.create_database(run, name, if_not_exists, options))
+    if cur.peek_any("TEMPORARY", "TABLE"):
+        return _plan_create_table(cur, plan_ctx)
     kind = cur.accept_any("UNIQUE", "FULLTEXT", "SPATIAL")
     if kind is not None or cur.peek_word("INDEX"):
         cur.expect_word("INDEX")
@@ -189,54 +178,44 @@ def _plan_index_change(cur: TokenCursor, plan_ctx: PlanContext, alter: AlterSpec
     return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
 
 
-def _parse_database_options(cur: TokenCursor) -> tuple[str | None, str | None]:
-    charset = collation = None
+def _parse_database_options(cur: TokenCursor) -> dict[str, str]:
+    options: dict[str, str] = {}
     while not cur.at_end:
         cur.accept_word("DEFAULT")
-        if cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET"):
-            cur.accept_op("=")
-            charset = parse_charset_name(cur)
-        elif cur.accept_word("COLLATE"):
-            cur.accept_op("=")
-            collation = parse_charset_name(cur)
-        elif cur.accept_word("ENCRYPTION"):
+        if cur.accept_word("ENCRYPTION"):
             cur.accept_op("=")
             cur.expect_string()
         elif cur.accept_word("READ", "ONLY"):
             cur.accept_op("=")
             if cur.next().upper not in ("DEFAULT", "0"):
                 raise unsupported("read only databases")
-        else:
+        elif not parse_charset_option(cur, options):
             cur.expect_end()
-    return charset, collation
+    return options
 
 
 def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if cur.accept_any("DATABASE", "SCHEMA"):
-        name = (
-            ""
-            if cur.peek_any("DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "ENCRYPTION", "READ")
-            else cur.expect_database()
-        )
-        charset, collation = _parse_database_options(cur)
+        is_unnamed = cur.peek_any("DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "ENCRYPTION", "READ")
+        name = "" if is_unnamed else cur.expect_database()
+        options = _parse_database_options(cur)
         plan_ctx.require("ALTER", name or plan_ctx.database)
-        return DdlPlan(plan_ctx, lambda run: databases.alter_database(run, name, charset, collation))
+        return DdlPlan(plan_ctx, lambda run: databases.alter_database(run, name, options))
     if cur.accept_word("TABLE"):
         spec = parse_alter_table(cur)
         plan_ctx.require_on_table("ALTER", spec.database or plan_ctx.database, spec.name)
         if spec.partitions is not None and spec.partitions.kind in ("DROP", "TRUNCATE"):
-            plan_ctx.require("DROP", spec.database or plan_ctx.database, spec.name)  # deletes rows
+            _require(plan_ctx, spec.database, spec.name, "DROP")  # deletes rows
         if spec.partitions is not None and spec.partitions.kind == "EXCHANGE":
             for database, name in ((spec.database, spec.name), spec.partitions.other):
-                for privilege in ("ALTER", "CREATE", "INSERT", "DROP"):
-                    plan_ctx.require(privilege, database or plan_ctx.database, name)
+                _require(plan_ctx, database, name, "ALTER", "CREATE", "INSERT", "DROP")
         for action in spec.actions:
             if action.kind == "rename table":
                 plan_ctx.require_on_table("DROP", spec.database or plan_ctx.database, spec.name)
                 if not (action.target[0] or plan_ctx.database):
                     plan_ctx.ctx.warn("Warning", *extension(ER.NO_DB_ERROR, "A new name without a database"))
                 action.target = (action.target[0] or plan_ctx.database or spec.database, action.target[1])
-                _require_rename_target(plan_ctx, action.target)
+                _require(plan_ctx, *action.target, "CREATE", "INSERT")
             if action.foreign_key is not None:
                 _require_references(plan_ctx, spec.database, action.foreign_key)
         return DdlPlan(plan_ctx, lambda run: alter_table(run, spec))
@@ -253,18 +232,20 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         plan_ctx.require("DROP", name)
         return DdlPlan(plan_ctx, lambda run: databases.drop_database(run, name, if_exists))
     temporary = cur.accept_word("TEMPORARY")
-    if cur.accept_any("TABLE", "TABLES"):
+    if kind := cur.accept_any("TABLE", "TABLES", "VIEW"):
         if_exists = cur.accept_word("IF", "EXISTS")
         names = cur.parse_list(cur.expect_name)
         cur.accept_any("RESTRICT", "CASCADE")
         cur.expect_end()
+        if kind == "VIEW":
+            for database, view in names:
+                _require(plan_ctx, database, view, "DROP")
+            return DdlPlan(plan_ctx, lambda run: drop_views(run, names, if_exists))
         if temporary:
-            return DdlPlan(plan_ctx, lambda run: drop_temporary(run, names, if_exists), commits=False)
+            return DdlPlan(plan_ctx, lambda run: tables.drop_temporary(run, names, if_exists), commits=False)
         for database, table in names:
             plan_ctx.require_on_table("DROP", database or plan_ctx.database, table)
         return DdlPlan(plan_ctx, lambda run: tables.drop_tables(run, names, if_exists))
-    if cur.accept_word("VIEW"):
-        return plan_drop_view(cur, plan_ctx)
     if cur.accept_word("INDEX"):
         name = cur.expect_ident()
         cur.expect_word("ON")
@@ -274,16 +255,10 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     raise _unknown_object_error(cur, "DROP")
 
 
-class TruncateDigestsPlan:
-    """Clears this instance's digests. It commits like any TRUNCATE, but writes nothing, so it also runs on a reader."""
-
-    columns: list[ResultColumn] | None = None
-    is_ddl = True
-    writes = needs_transaction = cacheable = False
-
-    def __init__(self, services: InstanceServices) -> None:
-        self._services = services
-
-    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        self._services.flush_digests().clear()
-        return Ok()
+_PLANNERS = {
+    "CREATE": _plan_create,
+    "ALTER": _plan_alter,
+    "DROP": _plan_drop,
+    "TRUNCATE": _plan_truncate,
+    "RENAME": _plan_rename,
+}

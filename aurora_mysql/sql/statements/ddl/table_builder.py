@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Iterable, Mapping, Sequence
+import itertools
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from decimal import Decimal
 
@@ -29,14 +30,9 @@ from aurora_mysql.catalog.values.multi_valued import is_multi_valued
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
 from aurora_mysql.errors import ER, MySQLError, mysql_error, unsupported
-from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.columns import choose_text_type, quote_string
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, KeySpec
-from aurora_mysql.sql.parse.ddl.stored_expressions import (
-    canonicalize,
-    column_name_map,
-    is_current_timestamp,
-    strip_qualifiers,
-)
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, is_current_timestamp, strip_qualifiers
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.ddl.expression_checks import check_builtin_calls, check_deterministic, check_generated
@@ -70,6 +66,22 @@ def check_column_name(name: str) -> str:
     if name.lower() == HIDDEN_KEY:
         raise mysql_error(ER.WRONG_COLUMN_NAME, name)
     return check_identifier(name, ER.WRONG_COLUMN_NAME)
+
+
+def find_repeated_name(names: Iterable[str], *, ignores_case: bool = True) -> str | None:
+    """Return the first of `names` that equals an earlier one."""
+    seen = set()
+    for name in names:
+        key = name.lower() if ignores_case else name
+        if key in seen:
+            return name
+        seen.add(key)
+    return None
+
+
+def get_char_bytes(column_type: ColumnType) -> int:
+    """Return the most bytes that a character takes, or 1 for a type without a character set."""
+    return CHARSETS[column_type.charset].max_bytes if column_type.charset in CHARSETS else 1
 
 
 def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzinfo, *, primary: bool = False) -> Column:
@@ -117,24 +129,18 @@ def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzin
 def check_members(name: str, column_type: ColumnType) -> None:
     """Raise 1291 if an ENUM or SET repeats a member. Letter case matters unless the collation ignores it."""
     ignores_case = (column_type.collation or "").endswith("_ci")
-    seen = set()
-    for member in column_type.values:
-        key = member.lower() if ignores_case else member
-        if key in seen:
-            raise mysql_error(ER.DUPLICATED_VALUE_IN_TYPE, name, member, column_type.name.upper())
-        seen.add(key)
+    if (member := find_repeated_name(column_type.values, ignores_case=ignores_case)) is not None:
+        raise mysql_error(ER.DUPLICATED_VALUE_IN_TYPE, name, member, column_type.name.upper())
 
 
 def apply_default(column: Column, kind: str, text: str, zone: dt.tzinfo) -> Column:
     """Return `column` with its default checked and in the catalog's form. `zone` is the session's time zone."""
     name = column.name
-    if kind == "":
-        return replace(column, default=None, default_is_expr=False)
     if kind == "dropped":
         return column.with_default_dropped(True)
-    if kind == "null":
-        if not column.nullable:
-            raise mysql_error(ER.INVALID_DEFAULT, name)
+    if kind == "null" and not column.nullable:
+        raise mysql_error(ER.INVALID_DEFAULT, name)
+    if kind in ("", "null"):
         return replace(column, default=None, default_is_expr=False)
     if column.auto_increment:
         raise mysql_error(ER.INVALID_DEFAULT, name)
@@ -146,6 +152,11 @@ def apply_default(column: Column, kind: str, text: str, zone: dt.tzinfo) -> Colu
     if column.type.name in _BLOBS or column.type.name == "json" or column.type.name in GEOMETRY_TYPES:
         raise mysql_error(ER.BLOB_CANT_HAVE_DEFAULT, name)
     return replace(column, default=_normalize_default(column, text, zone), default_is_expr=False)
+
+
+def has_computed_default(column: Column) -> bool:
+    """Return True if the column's default is an expression other than CURRENT_TIMESTAMP."""
+    return column.default_is_expr and not is_current_timestamp(column.default)
 
 
 def refuse_zero_defaults(run: DdlRun, columns: Iterable[Column]) -> None:
@@ -196,11 +207,6 @@ def _normalize_default(column: Column, text: str, zone: dt.tzinfo) -> str:
     return quote_string(to_text(stored))
 
 
-def choose_text_type(size_bytes: int) -> str:
-    """Return the smallest TEXT type that holds `size_bytes`."""
-    return next((name for name in ("tinytext", "text", "mediumtext") if size_bytes <= TEXT_BYTES[name]), "longtext")
-
-
 def to_binary_type(column_type: ColumnType) -> ColumnType:
     """Return a string type in the character set binary: CHAR(n) becomes BINARY(n), and so on."""
     name = {"char": "binary", "varchar": "varbinary"}.get(column_type.name, column_type.name.replace("text", "blob"))
@@ -241,7 +247,7 @@ def build_index(key: KeySpec, columns: Sequence[Column], taken: Sequence[str]) -
     total = 0
     for name, length, descending in key.parts:
         column = by_name.get(name.lower())
-        if column is None or column.name == HIDDEN_KEY:
+        if column is None:
             raise mysql_error(ER.KEY_COLUMN_DOES_NOT_EXITS, name)
         if any(p.column.lower() == name.lower() for p in parts):
             raise mysql_error(ER.DUP_FIELDNAME, column.name)
@@ -276,17 +282,13 @@ def build_index(key: KeySpec, columns: Sequence[Column], taken: Sequence[str]) -
 def generate_index_name(column: str, taken: Sequence[str]) -> str:
     """Return the first of `column`, `column`_2, `column`_3, ... that is not in `taken`."""
     used = {t.lower() for t in taken}
-    if column.lower() not in used and column.upper() != "PRIMARY":
-        return column
-    number = 2
-    while f"{column}_{number}".lower() in used:
-        number += 1
-    return f"{column}_{number}"
+    names = itertools.chain([column], (f"{column}_{number}" for number in itertools.count(2)))
+    return next(name for name in names if name.lower() not in used and name.upper() != "PRIMARY")
 
 
 def _build_index_part(column: Column, length: int | None, descending: bool) -> tuple[IndexPart, int]:
     kind = column.type.name
-    width = CHARSETS[column.type.charset].max_bytes if column.type.charset in CHARSETS else 1
+    width = get_char_bytes(column.type)
     if is_multi_valued(column.type):
         if descending:
             raise mysql_error(ER.WRONG_USAGE, "multi-valued index", "explicit index order")
@@ -294,15 +296,10 @@ def _build_index_part(column: Column, length: int | None, descending: bool) -> t
     if kind == "json":
         raise mysql_error(ER.JSON_USED_AS_KEY, column.name)
     if length is not None and length != _fixed_key_bytes(column.type):
-        if kind not in _STRINGS or length == 0:
-            raise mysql_error(ER.WRONG_SUB_KEY)
         declared = column.type.length if kind not in _BLOBS else None
-        if declared is not None:
-            if length > declared:
-                raise mysql_error(ER.WRONG_SUB_KEY)
-            if length == declared:
-                length = None
-        if length is not None:
+        if kind not in _STRINGS or length == 0 or (declared is not None and length > declared):
+            raise mysql_error(ER.WRONG_SUB_KEY)
+        if length != declared:
             return IndexPart(column.name, length, descending), length * width
     if kind in _BLOBS:
         raise mysql_error(ER.BLOB_KEY_WITHOUT_LENGTH, column.name)
@@ -348,8 +345,7 @@ def storage_bytes(column: Column) -> int:
     if kind == "decimal":
         return (column.type.length or 10) // 2 + 2
     if kind in ("char", "varchar", "binary", "varbinary"):
-        width = CHARSETS[column.type.charset].max_bytes if column.type.charset in CHARSETS else 1
-        size = (column.type.length or 0) * width
+        size = (column.type.length or 0) * get_char_bytes(column.type)
         return size + (0 if kind in ("char", "binary") else 1 if size < 256 else 2)
     return _TYPE_BYTES.get(kind, 8)
 
@@ -369,74 +365,54 @@ def sort_indexes(indexes: Sequence[Index], columns: Sequence[Column]) -> tuple[I
     return tuple(sorted(indexes, key=rank))
 
 
-def build_check(spec: CheckSpec, name: str, columns: Mapping[str, str]) -> Check:
+def build_check(spec: CheckSpec, name: str, table: Table) -> Check:
     """Build a CHECK constraint. Raises 3813 or 3820 for an unknown column, 3814 or 3815 for a routine or subquery."""
 
     def build_error(unknown: str) -> MySQLError:
         if unknown.upper() == "SELECT":
             return mysql_error(ER.CHECK_CONSTRAINT_FUNCTION_IS_NOT_ALLOWED, name)
-        return (
-            mysql_error(ER.COLUMN_CHECK_CONSTRAINT_REFERENCES_OTHER_COLUMN, name)
-            if spec.column
-            else mysql_error(ER.CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, name, unknown)
-        )
+        if spec.column:
+            return mysql_error(ER.COLUMN_CHECK_CONSTRAINT_REFERENCES_OTHER_COLUMN, name)
+        return mysql_error(ER.CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, name, unknown)
 
-    expression = canonicalize(spec.expression, columns, build_error)
+    expression = canonicalize(spec.expression, table, build_error)
     check_builtin_calls(expression, ER.CHECK_CONSTRAINT_NAMED_FUNCTION_IS_NOT_ALLOWED, name)
     return Check(name, expression, spec.enforced)
 
 
-def finish_generated(columns: Sequence[Column], table: Table) -> tuple[Column, ...]:
-    """Return `columns` with their generation and default expressions normalized and validated.
+def normalize_expression(expression: str, table: Table, clause: str) -> str:
+    """Return the canonical text of an expression over the columns of `table`. Raises 1054, which names `clause`."""
+    unqualified = strip_qualifiers(expression, table)
+    return canonicalize(unqualified, table, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, clause))
 
-    Raises:
-        MySQLError: 1054, 3102, 3107, 3109, 3772.
-    """
 
-    def normalize(expression: str, clause: str) -> str:
-        return canonicalize(
-            strip_qualifiers(expression, table), names, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, clause)
-        )
-
-    finished = []
-    names = column_name_map(columns)
-    for column in columns:
-        if column.generated is not None:
-            column = replace(column, generated=normalize(column.generated, "generated column function"))
-        elif column.default_is_expr and not is_current_timestamp(column.default):
-            column = replace(column, default=normalize(column.default or "", "default value expression"))
-        finished.append(column)
-    check_generated(finished)
-    return tuple(finished)
+def _normalize_column(column: Column, table: Table) -> Column:
+    if column.generated is not None:
+        return replace(column, generated=normalize_expression(column.generated, table, "generated column function"))
+    if has_computed_default(column):
+        return replace(column, default=normalize_expression(column.default or "", table, "default value expression"))
+    return column
 
 
 def finish_table(table: Table) -> Table:
-    """Run the table-level checks, sort the indexes, and add the hidden key if the table needs one.
+    """Run the table-level checks, sort the indexes, and add the hidden key, which `table` lacks, if it needs one.
 
     Raises:
-        MySQLError: 1113, 1117, 1118, 1060, 1061, 1068, 1069, 1075.
+        MySQLError: 1113, 1117, 1118, 1060, 1061, 1068, 1069, 1075; 1054, 3102, 3107, 3109, 3772.
     """
-    columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
+    columns = table.columns
     if not columns:
         raise mysql_error(ER.TABLE_MUST_HAVE_COLUMNS)
     if len(columns) > MAX_COLUMNS:
         raise mysql_error(ER.TOO_MANY_FIELDS)
-    seen: set[str] = set()
-    for column in columns:
-        if column.name.lower() in seen:
-            raise mysql_error(ER.DUP_FIELDNAME, column.name)
-        seen.add(column.name.lower())
+    if (name := find_repeated_name(column.name for column in columns)) is not None:
+        raise mysql_error(ER.DUP_FIELDNAME, name)
     for column in collation_key_columns(table):
-        if f"{COLLATION_KEY_PREFIX}{column.name}".lower() in seen:
+        if table.column(COLLATION_KEY_PREFIX + column.name) is not None:
             # This name is reserved for the collation key.
             raise mysql_error(ER.WRONG_COLUMN_NAME, f"{COLLATION_KEY_PREFIX}{column.name}")
-    names: set[str] = set()
-    for index in table.indexes:
-        if index.name.lower() in names:
-            raise (
-                mysql_error(ER.MULTIPLE_PRI_KEY) if index.name == "PRIMARY" else mysql_error(ER.DUP_KEYNAME, index.name)
-            )
-        names.add(index.name.lower())
+    if (name := find_repeated_name(index.name for index in table.indexes)) is not None:
+        raise mysql_error(ER.MULTIPLE_PRI_KEY) if name == "PRIMARY" else mysql_error(ER.DUP_KEYNAME, name)
     check_spatial_indexes(table)
     if len(table.indexes) > 64:
         raise mysql_error(ER.TOO_MANY_KEYS, 64)
@@ -446,15 +422,10 @@ def finish_table(table: Table) -> Table:
         raise mysql_error(ER.WRONG_AUTO_KEY)
     if sum(map(storage_bytes, columns)) > MAX_ROW_BYTES:
         raise mysql_error(ER.TOO_BIG_ROWSIZE, MAX_ROW_BYTES)
-    columns = finish_generated(columns, table)
+    columns = tuple(_normalize_column(column, table) for column in columns)
+    check_generated(columns)
     finished = replace(table, columns=columns, indexes=sort_indexes(table.indexes, columns))
     if finished.key_index is None:
         hidden = Column(HIDDEN_KEY, ColumnType("bigint"), nullable=False, invisible=True)
         finished = replace(finished, columns=(*columns, hidden))
     return finished
-
-
-def find_hidden_columns(columns: Sequence[Column], parts: Sequence[str]) -> set[str]:
-    """Return the lower-case names of the hidden columns among `parts`."""
-    known = {c.name.lower() for c in columns}
-    return {p.lower() for p in parts if p.startswith(FUNCTIONAL_PREFIX) and p.lower() in known}

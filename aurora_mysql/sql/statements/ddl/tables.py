@@ -1,22 +1,22 @@
-"""Execute CREATE, DROP, TRUNCATE and RENAME TABLE."""
+"""Execute CREATE, DROP, TRUNCATE and RENAME TABLE. For a temporary table, they change only the session."""
 
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, with_current_keys
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table
 from aurora_mysql.catalog.stored_programs import Trigger
+from aurora_mysql.engine.rows.temporary_tables import next_temporary_id
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.parse.ddl.nodes import TableSpec
-from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.statements.ddl.definition_warnings import (
@@ -26,30 +26,30 @@ from aurora_mysql.sql.statements.ddl.definition_warnings import (
 )
 from aurora_mysql.sql.statements.ddl.foreign_keys import rename_definition
 from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns
-from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_table
-from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 from aurora_mysql.sql.statements.ddl.parent_keys import (
     check_created_references,
     check_waiting_children,
     report_missing_unique_key,
 )
 from aurora_mysql.sql.statements.ddl.partitions.alter import apply_partitioning
-from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun
 from aurora_mysql.sql.statements.ddl.populate import (
     add_selected_columns,
+    add_temporary_table,
     build_changes,
+    insert_selected,
     open_scratch_table,
     run_select,
 )
 from aurora_mysql.sql.statements.ddl.session_rules import (
     add_generated_key,
-    apply_implicit_timestamps,
+    apply_session_defaults,
+    relax_definition,
     require_primary_key,
-    substitute_engine,
 )
 from aurora_mysql.sql.statements.ddl.spatial_indexes import warn_about_missing_srids
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier, refuse_zero_defaults
-from aurora_mysql.sql.statements.ddl.temporary import find_temporary_table, truncate_temporary
+from aurora_mysql.sql.statements.transactions.statements import begin
 
 Name = tuple[str, str]
 _T = TypeVar("_T")
@@ -60,15 +60,13 @@ THREAD_PARTS_THRESHOLD = 100
 
 async def create_table(run: DdlRun, spec: TableSpec) -> Result:
     key = (run.resolve_schema(spec.database), spec.name)
-    async with reserve_names(run.engine, run.ctx, (), [key]):
+    async with run.reserve_names((), [key]):
         if spec.select:
             return await _create_from_select(run, spec)
         async with run.engine.schema.with_table_exclusive(run.ctx, ()):
             if _is_skipped(run, spec):
-                return ok_with_note(run, ER.TABLE_EXISTS_ERROR, spec.name)
-            if spec.like is None:
-                substitute_engine(run, spec.options)
-                apply_implicit_timestamps(run, spec.columns)
+                return run.note(ER.TABLE_EXISTS_ERROR, spec.name)
+            apply_session_defaults(run, spec)
             table, _ = await _define_table(run, spec)
             await _commit_new_table(run, table)
     return Ok()
@@ -79,9 +77,8 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
     engine, ctx = run.engine, run.ctx
     engine.check_write(ctx)
     if _is_skipped(run, spec):
-        return ok_with_note(run, ER.TABLE_EXISTS_ERROR, spec.name)
-    substitute_engine(run, spec.options)
-    apply_implicit_timestamps(run, spec.columns)
+        return run.note(ER.TABLE_EXISTS_ERROR, spec.name)
+    apply_session_defaults(run, spec)
     selected = await run_select(run, spec.select, spec.columns, is_strict=run.strict and not spec.ignore_rows)
     catalog = run.catalog
     table, spec = await _define_table(run, add_selected_columns(run, spec, selected))
@@ -92,13 +89,13 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
         result, changes = await build_changes(run, spec, rows.table, selected)
         async with engine.schema.with_table_exclusive(ctx, ()):
             if _is_skipped(run, spec):
-                return ok_with_note(run, ER.TABLE_EXISTS_ERROR, spec.name)
+                return run.note(ER.TABLE_EXISTS_ERROR, spec.name)
             if run.catalog is not catalog:
                 await _build_table(run, spec)  # another table may have taken the name of a constraint
-            table = dataclasses.replace(
+            table = replace(
                 table.with_new_storage(run.catalog.next_table_id), auto_increment=engine.auto_increment.peek(rows.table)
             )
-            await _commit_new_table(run, table, [dataclasses.replace(one, table_id=table.id) for one in changes])
+            await _commit_new_table(run, table, [replace(one, table_id=table.id) for one in changes])
     return result
 
 
@@ -117,10 +114,10 @@ async def _define_table(run: DdlRun, spec: TableSpec) -> tuple[Table, TableSpec]
     """Validate the definition and warn about it. Return the table, and `spec` with its implicit columns."""
     database = run.get_writable_schema(spec.database)
     if spec.like is not None:
-        source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)
-        table = dataclasses.replace(build_table_like(source, database.name, spec.name, run.catalog), temporary=False)
+        source = run.find_temporary_table(*spec.like) or run.get_table(*spec.like)
+        table = build_table_like(source, database.name, spec.name, run.catalog)
     else:
-        relax_table(run, spec, database)
+        relax_definition(run, spec, database)
         spec = add_functional_columns(run, add_generated_key(run, spec), database)
         table = await _build_table(run, spec)
         refuse_zero_defaults(run, table.columns)
@@ -149,8 +146,45 @@ async def _commit_new_table(run: DdlRun, table: Table, changes: Sequence[TableCh
     key = (table.database, table.name)
     delta = CatalogDelta(tables={key: table}, triggers=_remove_triggers(run.catalog, [key]), next_table_id=table.id + 1)
     if run.ctx.table_locks:
-        run.ctx.warn("Warning", *extension(ER.TABLE_NOT_LOCKED, "CREATE TABLE under LOCK TABLES"))
+        run.warn_about_extension(ER.TABLE_NOT_LOCKED, "CREATE TABLE under LOCK TABLES")
     await run.commit(delta, create_table_statements(table), _list_parents(run, table), changes)
+
+
+async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
+    """Execute CREATE TEMPORARY TABLE, including LIKE and AS SELECT."""
+    database = run.get_writable_schema(spec.database)
+    key = (database.name, spec.name)
+    if key in run.ctx.temporary.tables:
+        return run.raise_or_note(ER.TABLE_EXISTS_ERROR, spec.name, lenient=spec.if_not_exists)
+    if spec.foreign_keys:
+        raise mysql_error(ER.CANNOT_ADD_FOREIGN)
+    apply_session_defaults(run, spec)
+    selected = None
+    if spec.select:
+        if run.ctx.transaction is None and not run.ctx.autocommit and not run.ctx.is_in_substatement:
+            begin(run.services, run.ctx)
+        selected = await run_select(run, spec.select, spec.columns, is_strict=run.strict and not spec.ignore_rows)
+        spec = add_selected_columns(run, spec, selected)
+    empty_catalog = Catalog(next_table_id=next_temporary_id())
+    if spec.like is not None:
+        source = run.find_temporary_table(*spec.like) or run.get_table(*spec.like)
+        table = build_table_like(source, database.name, spec.name, empty_catalog)
+    else:
+        relax_definition(run, spec, database)
+        complete = add_functional_columns(run, add_generated_key(run, spec), database)
+        table = build_table(complete, database, empty_catalog, run.zone, fk_checked=False)
+        refuse_zero_defaults(run, table.columns)
+    require_primary_key(run, table)
+    table = replace(table, temporary=True)
+    warn_about_definition(run, spec.options, table)
+    add_temporary_table(run, table)
+    if selected is None:
+        return Ok()
+    try:
+        return await insert_selected(run, spec, table, selected)
+    except BaseException:
+        run.ctx.temporary.remove(key)
+        raise
 
 
 def _remove_triggers(catalog: Catalog, tables: Iterable[Name]) -> dict[Name, Trigger | None]:
@@ -176,7 +210,19 @@ async def drop_tables(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Re
     for key in temporary:
         run.ctx.temporary.remove(key)
     for name in missing:
-        ok_with_note(run, ER.BAD_TABLE_ERROR, name)
+        run.note(ER.BAD_TABLE_ERROR, name)
+    return Ok(warnings=len(missing))
+
+
+async def drop_temporary(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Result:
+    keys = [(run.resolve_schema(database), name) for database, name in names]
+    missing = [f"{database}.{name}" for database, name in keys if (database, name) not in run.ctx.temporary.tables]
+    if missing and not if_exists:
+        raise mysql_error(ER.BAD_TABLE_ERROR, ",".join(missing))
+    for missing_name in missing:
+        run.note(ER.BAD_TABLE_ERROR, missing_name)
+    for key in keys:
+        run.ctx.temporary.remove(key)
     return Ok(warnings=len(missing))
 
 
@@ -206,7 +252,7 @@ def refuse_referenced(run: DdlRun, catalog: Catalog, removed: Sequence[Table], e
         return
     for table in removed:
         for child, fk in catalog.referencing.get((table.database, table.name), []):
-            if child in removed or (child is table):
+            if child in removed:
                 continue
             if errno == ER.FK_CANNOT_DROP_PARENT:
                 raise mysql_error(ER.FK_CANNOT_DROP_PARENT, table.name, fk.name, child.name)
@@ -214,9 +260,9 @@ def refuse_referenced(run: DdlRun, catalog: Catalog, removed: Sequence[Table], e
 
 
 async def truncate_table(run: DdlRun, name: Name) -> Result:
-    temporary = find_temporary_table(run, name)
-    if temporary is not None:
-        return await truncate_temporary(run, temporary)
+    if (temporary := run.find_temporary_table(*name)) is not None:
+        add_temporary_table(run, _reset(replace(temporary, id=next_temporary_id())))
+        return Ok()
     if (key := (run.resolve_schema(name[0]), name[1])) in run.catalog.views:
         raise mysql_error(ER.NO_SUCH_TABLE, *key)
     return await truncate_together(run, [run.get_table(*name)])
@@ -228,11 +274,7 @@ async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
         catalog = run.catalog
         refuse_referenced(run, catalog, tables, ER.TRUNCATE_ILLEGAL_FK)
         empty = {
-            (table.database, table.name): dataclasses.replace(
-                with_current_keys(table.with_new_storage(table_id)),
-                auto_increment=1,
-                create_time_us=time.time_ns() // 1000,
-            )
+            (table.database, table.name): _reset(with_current_keys(table.with_new_storage(table_id)))
             for table_id, table in enumerate(tables, catalog.next_table_id)
         }
         delta = CatalogDelta(tables=empty, next_table_id=catalog.next_table_id + len(tables))
@@ -241,42 +283,44 @@ async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
     return Ok()
 
 
+def _reset(table: Table) -> Table:
+    """Return `table` with the counter and the creation time of a new table."""
+    return replace(table, auto_increment=1, create_time_us=time.time_ns() // 1000)
+
+
 async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Result:
     sources, targets = (
         [(run.resolve_schema(database), name) for database, name in side] for side in zip(*pairs, strict=True)
     )
     async with (
-        reserve_names(run.engine, run.ctx, [database for database, _ in sources], targets),
+        run.reserve_names([database for database, _ in sources], targets),
         run.engine.schema.with_names_exclusive(run.ctx, sources, targets),
     ):
         before = run.catalog
         catalog = before
-        for old, new in pairs:
-            source = (run.resolve_schema(old[0]), old[1])
-            target = (run.get_writable_schema(new[0]).name, check_identifier(new[1]))
-            run.get_writable_schema(old[0])
+        for source, target in zip(sources, targets, strict=True):
+            run.get_writable_schema(target[0])
+            check_identifier(target[1])
+            run.get_writable_schema(source[0])
             if target in catalog.tables or target in catalog.views:
                 raise mysql_error(ER.TABLE_EXISTS_ERROR, target[1])
             view = catalog.views.get(source)
             if view is not None and source not in catalog.tables:
                 if target[0] != source[0]:
-                    run.ctx.warn("Warning", *extension(ER.FORBID_SCHEMA_CHANGE, "Moving a view to another database"))
-                moved = dataclasses.replace(view, database=target[0], name=target[1])
+                    run.warn_about_extension(ER.FORBID_SCHEMA_CHANGE, "Moving a view to another database")
+                moved = replace(view, database=target[0], name=target[1])
                 catalog = catalog.apply(CatalogDelta(views={source: None, target: moved}))
-                continue
-            table = catalog.tables.get(source)
-            if table is None:
+            elif (table := catalog.tables.get(source)) is not None:
+                check_waiting_children(run, catalog, target, table)
+                catalog = catalog.apply(build_rename_delta(catalog, table, target))
+            else:
                 raise mysql_error(ER.NO_SUCH_TABLE, *source)
-            check_waiting_children(run, catalog, target, table)
-            catalog = catalog.apply(build_rename_delta(catalog, table, target))
         tables = _find_changes(before.tables, catalog.tables)
         views, triggers = _find_changes(before.views, catalog.views), _find_changes(before.triggers, catalog.triggers)
-        touched = [
-            before.tables[key]
-            for key in tables
-            if key in before.tables and run.ctx.table_locks.get(key, "WRITE") == "WRITE"
-        ]
-        await run.commit(CatalogDelta(tables=tables, views=views, triggers=triggers), (), touched)
+        delta = CatalogDelta(tables=tables, views=views, triggers=triggers)
+        locks = run.ctx.table_locks
+        touched = [t for t in before.list_replaced(delta) if locks.get((t.database, t.name), "WRITE") == "WRITE"]
+        await run.commit(delta, (), touched)
         for target in targets:
             warn_about_rename(run, target)
     return Ok()
@@ -290,23 +334,21 @@ def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogD
     """Return the delta that renames `table`, its implicit constraint names, and the foreign keys that reference it."""
     source = (table.database, table.name)
 
-    def follow(fk: ForeignKey) -> ForeignKey:
-        if (fk.ref_database, fk.ref_table) != source:
-            return fk
-        return dataclasses.replace(fk, ref_database=target[0], ref_table=target[1])
+    def follow(child: Table) -> Table:
+        keys = tuple(
+            replace(f, ref_database=target[0], ref_table=target[1]) if (f.ref_database, f.ref_table) == source else f
+            for f in child.foreign_keys
+        )
+        return replace(child, foreign_keys=keys)
 
-    moved = rename_definition(dataclasses.replace(table, foreign_keys=tuple(map(follow, table.foreign_keys))), target)
+    moved = rename_definition(follow(table), target)
     if not any(column.postgresql for column in table.columns):  # PostgreSQL's names are unique only in their table
         check_renamed_constraints(catalog, table, moved)
     tables: dict[Name, Table | None] = {source: None, target: moved}
     for child, _ in catalog.referencing.get(source, []):
         if child is not table:
-            tables[child.database, child.name] = dataclasses.replace(
-                child, foreign_keys=tuple(follow(fk) for fk in child.foreign_keys)
-            )
-    triggers = {
-        (t.database, t.name): dataclasses.replace(t, table=target[1]) for t in catalog.triggers_of.get(source, ())
-    }
+            tables[child.database, child.name] = follow(child)
+    triggers = {(t.database, t.name): replace(t, table=target[1]) for t in catalog.triggers_of.get(source, ())}
     if triggers and target[0] != source[0]:
         raise mysql_error(ER.TRG_IN_WRONG_SCHEMA)
     return CatalogDelta(tables=tables, triggers={**_remove_triggers(catalog, [target]), **triggers})

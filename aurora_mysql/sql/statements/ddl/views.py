@@ -6,7 +6,6 @@ import asyncio
 import dataclasses
 import itertools
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from sqlglot import exp
 
@@ -23,6 +22,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import mark_metadata_only
 from aurora_mysql.sql.functions.lookup import is_builtin
 from aurora_mysql.sql.parse.bare_calls import mark_view_text
+from aurora_mysql.sql.parse.ddl.columns import parse_enclosed_list
 from aurora_mysql.sql.parse.ddl.printer import backtick, replace_spans
 from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import OFFSET
@@ -32,28 +32,14 @@ from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
 from aurora_mysql.sql.statements.dml.view_definition import is_updatable, parse_view_definition, reads_table
 
 
-@dataclass
-class ViewSpec:
-    database: str
-    name: str
-    definition: str
-    columns: list[str]
-    replace: bool
-    alter: bool
-    definer: str
-    security: str
-    algorithm: str
-    check_option: str
-
-
 def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = False) -> Plan:
     """Plan CREATE or ALTER VIEW, with `cur` positioned after the first keyword."""
-    replace = cur.accept_word("OR", "REPLACE")
+    replaces = cur.accept_word("OR", "REPLACE") or alter
     algorithm, security = "UNDEFINED", ""
     definer = ""
     while not cur.accept_word("VIEW"):
@@ -67,24 +53,20 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
             cur.expect_word("SQL", "SECURITY")
             security = cur.expect_any("DEFINER", "INVOKER")
     database, name = cur.expect_name()
-    columns: list[str] = []
-    if cur.accept_op("("):
-        columns += cur.parse_list(cur.expect_ident)
-        cur.expect_op(")")
+    columns = parse_enclosed_list(cur, cur.expect_ident) if cur.peek_op("(") else []
     cur.expect_word("AS")
     definition, option = _parse_body(cur)
-    spec = ViewSpec(database, name, definition, columns, replace, alter, definer, security, algorithm, option)
     plan_ctx.require("CREATE VIEW", database or plan_ctx.database, name)
-    if replace or alter:
+    if replaces:
         plan_ctx.require("DROP", database or plan_ctx.database, name)
     # ALTER VIEW keeps the attributes that it doesn't name.
     altered = plan_ctx.catalog.views.get((database or plan_ctx.database, name)) if alter else None
-    spec.security = security or ("DEFINER" if altered is None else altered.security)
+    security = security or ("DEFINER" if altered is None else altered.security)
     if altered is not None and algorithm == "UNDEFINED":
-        spec.algorithm = altered.algorithm
+        algorithm = altered.algorithm
     if not definer:
-        spec.definer = get_current_definer(plan_ctx) if altered is None else altered.definer
-        require_definer_privilege(plan_ctx, spec.definer)
+        definer = get_current_definer(plan_ctx) if altered is None else altered.definer
+        require_definer_privilege(plan_ctx, definer)
     check_text(definition)
     tree = fold_names(parse_one_mysql(definition), plan_ctx.catalog)
     restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
@@ -92,7 +74,8 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
         raise mysql_error(ER.VIEW_SELECT_CLAUSE, "INTO")
     _mark_own_tables(tree)
     compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition, defines_view=True))
-    return DdlPlan(plan_ctx, lambda run: _create(run, spec))
+    view = View(database, name, definition, tuple(columns), definer, security, algorithm, option)
+    return DdlPlan(plan_ctx, lambda run: _create(run, view, replaces=replaces, alters=alter))
 
 
 def parse_definer(cur: TokenCursor, plan_ctx: PlanContext) -> str:
@@ -136,41 +119,33 @@ def require_definer_privilege(plan_ctx: PlanContext, definer: str) -> None:
 
 def _parse_body(cur: TokenCursor) -> tuple[str, str]:
     """Return the SELECT's text and the check option that follows it."""
-    start = cur.position
-    tokens = cur.tokens
-    end = len(tokens)
-    while end > start and tokens[end - 1].text == ";":
-        end -= 1
-    words = [t.upper for t in tokens[start:end]]
+    tokens = list(cur.tokens[cur.position :])
+    while tokens and tokens[-1].text == ";":
+        tokens.pop()
     option = "NONE"
-    for tail, tail_option in (
-        (["WITH", "CASCADED", "CHECK", "OPTION"], "CASCADED"),
-        (["WITH", "LOCAL", "CHECK", "OPTION"], "LOCAL"),
-        (["WITH", "CHECK", "OPTION"], "CASCADED"),
-    ):
-        if words[-len(tail) :] == tail:
-            option = tail_option
-            end -= len(tail)
-            break
-    if start >= end:
+    match [token.upper for token in tokens[-4:]]:
+        case ["WITH", "CASCADED" | "LOCAL" as scope, "CHECK", "OPTION"]:
+            option = scope
+            del tokens[-4:]
+        case [*_, "WITH", "CHECK", "OPTION"]:
+            option = "CASCADED"
+            del tokens[-3:]
+    if not tokens:
         raise cur.syntax_error()
-    return cur.text_between(start, end), option
+    return cur.sql[tokens[0].start : tokens[-1].end], option
 
 
-async def _create(run: DdlRun, spec: ViewSpec) -> Result:
+async def _create(run: DdlRun, spec: View, *, replaces: bool, alters: bool) -> Result:
+    """Store a view. `spec` has its database, definition and column names as the statement writes them."""
     async with run.lock_schema(new_names=[(run.resolve_schema(spec.database), spec.name)]):
         database = run.get_writable_schema(spec.database)
         key = (database.name, check_identifier(spec.name))
         catalog = run.engine.catalog
-        if key in catalog.tables:
-            raise (
-                mysql_error(ER.WRONG_OBJECT, *key, "VIEW")
-                if spec.replace or spec.alter
-                else mysql_error(ER.TABLE_EXISTS_ERROR, spec.name)
-            )
-        if key in catalog.views and not (spec.replace or spec.alter):
+        if not replaces and (key in catalog.tables or key in catalog.views):
             raise mysql_error(ER.TABLE_EXISTS_ERROR, spec.name)
-        if spec.alter and key not in catalog.views:
+        if key in catalog.tables:
+            raise mysql_error(ER.WRONG_OBJECT, *key, "VIEW")
+        if alters and key not in catalog.views:
             raise mysql_error(ER.NO_SUCH_TABLE, *key)
         # Use a worker thread, because this definition or that of a nested view may be large.
         view = await asyncio.to_thread(_build_view, run, spec, key)
@@ -178,21 +153,17 @@ async def _create(run: DdlRun, spec: ViewSpec) -> Result:
     return Ok()
 
 
-def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
+def _build_view(run: DdlRun, spec: View, key: tuple[str, str]) -> View:
     """Build and validate the view to store under `key`."""
     catalog = run.engine.catalog
     columns, definition = _resolve_columns(run, spec)
-    view = View(
-        key[0],
-        spec.name,
-        definition,
-        columns,
-        spec.definer,
-        spec.security,
-        spec.algorithm,
-        spec.check_option,
-        str(run.services.variables.get("character_set_client", run.ctx)),
-        run.ctx.settings.collation_connection,
+    view = dataclasses.replace(
+        spec,
+        database=key[0],
+        definition=definition,
+        columns=columns,
+        charset=str(run.services.variables.get("character_set_client", run.ctx)),
+        collation=run.ctx.settings.collation_connection,
     )
     if reads_table(parse_view_definition(view, catalog), key, catalog):
         raise mysql_error(ER.NO_SUCH_TABLE, *key)  # a view cannot reference itself
@@ -201,7 +172,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
     return view
 
 
-def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]:
+def _resolve_columns(run: DdlRun, spec: View) -> tuple[tuple[str, ...], str]:
     """Validate the SELECT. Return the view's column names and the SELECT with its stars expanded."""
     tree = fold_names(parse_one_mysql(spec.definition), run.catalog)
     restore_rollup_calls(tree, run.catalog, run.database)
@@ -213,7 +184,7 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
     inner = dataclasses.replace(run.make_context(run.engine.catalog, spec.definition), defines_view=True)
     selects, resolved = _list_outer_selects(tree), ResolvedNames()
     result_names = [c.name for c in describe_query(tree, inner, names=resolved)]
-    names = spec.columns or _make_names_unique(result_names, tree)
+    names = list(spec.columns) or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
     definition = _expand_stars(spec.definition, selects, resolved, run.catalog)
     if run.database and run.resolve_schema(spec.database) != run.database:
@@ -301,18 +272,7 @@ def _format_star(database: str, columns: Sequence[RelationColumn], *, is_qualifi
     return ", ".join(".".join(backtick(part) for part in name if part) for name in names)
 
 
-def plan_drop_view(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    """Plan DROP VIEW, with `cur` positioned after those keywords."""
-    if_exists = cur.accept_word("IF", "EXISTS")
-    names = cur.parse_list(cur.expect_name)
-    cur.accept_any("RESTRICT", "CASCADE")
-    cur.expect_end()
-    for database, name in names:
-        plan_ctx.require("DROP", database or plan_ctx.database, name)
-    return DdlPlan(plan_ctx, lambda run: _drop(run, names, if_exists))
-
-
-async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) -> Result:
+async def drop_views(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) -> Result:
     async with run.lock_schema():
         catalog = run.engine.catalog
         missing: list[str] = []
@@ -329,7 +289,7 @@ async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) 
         if missing and not if_exists:
             raise mysql_error(ER.BAD_TABLE_ERROR, ",".join(missing))
         for missing_name in missing:
-            ok_with_note(run, ER.BAD_TABLE_ERROR, missing_name)
+            run.note(ER.BAD_TABLE_ERROR, missing_name)
         if views:
             await run.commit(CatalogDelta(views=views))
     return Ok(warnings=len(missing))
@@ -339,9 +299,7 @@ def _mark_own_tables(query: exp.Expression) -> None:
     """Mark the tables of a view's query so that any DML privilege is enough to show the view's columns."""
     if isinstance(query, exp.Select) and query.args.get("from_") is not None:
         source = query.args["from_"].this
-        for node in (
-            source,
-            *(join.this for join in [*(query.args.get("joins") or ()), *(source.args.get("joins") or ())]),
-        ):
+        joins = [*(query.args.get("joins") or ()), *(source.args.get("joins") or ())]
+        for node in (source, *(join.this for join in joins)):
             if isinstance(node, exp.Table):
                 mark_metadata_only(node)

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import time
+
+import duckdb
+
 from aurora_mysql.catalog.duckdb_schema import has_old_keys
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
@@ -10,20 +14,39 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.services import InstanceServices, TableAnalysis
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.maintenance.analyze import analyze_table
 from aurora_mysql.sql.statements.maintenance.histograms.statements import (
     list_auto_updated,
     plan_histograms,
     update_histograms,
 )
 from aurora_mysql.sql.statements.transactions import statements
+
+
+async def _analyze_table(table: Table, services: InstanceServices, ctx: SessionContext) -> None:
+    """Store the numbers of rows and distinct index values in `services`. The session must have no open transaction.
+
+    Only information_schema, SHOW and the statistics tables read the result. Query plans don't depend on it.
+    """
+    engine = services.engine
+    tx = engine.begin(ctx, autocommit=True)
+    try:
+        rows = await services.cardinalities.analyze(tx, table)
+    except duckdb.Error as error:
+        raise map_duckdb_error(error) from error
+    finally:
+        await tx.rollback()
+    stored_rows = engine.local_indexes.stored_rows[table.storage_name]
+    existing = engine.catalog.tables_by_id
+    services.analyses = {table_id: kept for table_id, kept in services.analyses.items() if table_id in existing}
+    services.analyses[table.id] = TableAnalysis(rows, stored_rows, time.time_ns() // 1000)
 
 
 async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> list[str]:
@@ -38,12 +61,10 @@ def _describe_missing(services: InstanceServices, keyword: str, database: str, n
     catalog = services.engine.catalog
     if database not in catalog.databases and database not in services.system_tables.by_database:
         return [("Error", mysql_error(ER.BAD_DB_ERROR, database).message), ("error", "Corrupt")]
-    is_view = keyword != "CHECK" and (database, name) in catalog.views
-    error = (
-        mysql_error(ER.WRONG_OBJECT, database, name, "BASE TABLE")
-        if is_view
-        else mysql_error(ER.NO_SUCH_TABLE, database, name)
-    )
+    if keyword != "CHECK" and (database, name) in catalog.views:
+        error = mysql_error(ER.WRONG_OBJECT, database, name, "BASE TABLE")
+    else:
+        error = mysql_error(ER.NO_SUCH_TABLE, database, name)
     return [("Error", error.message), ("status", "Operation failed")]
 
 
@@ -83,42 +104,39 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     tables = filter(None, (catalog.table(database or plan_ctx.database, table) for database, table in names))
     updates_histograms = keyword == "ANALYZE" and plan_ctx.engine.is_writer and any(map(list_auto_updated, tables))
 
+    async def maintain(ctx: SessionContext, schema: str, name: str) -> list[tuple[str, str]]:
+        """Process one table, and return the type and text of each message."""
+        table = ctx.overlay_temporary_tables(plan_ctx.engine.catalog).table(schema, name)
+        if table is None:
+            return _describe_missing(plan_ctx.services, keyword, schema, name)
+        if ctx.table_locks and not table.temporary and (schema, name) not in ctx.table_locks:
+            return [("Error", mysql_error(ER.TABLE_NOT_LOCKED, name).message), ("status", "Operation failed")]
+        if table.id in plan_ctx.engine.crashed:
+            return [("Error", mysql_error(ER.CRASHED_ON_USAGE, name).message), ("error", "Corrupt")]
+        if compares and (findings := await _check_rows(plan_ctx, ctx, table)):
+            return [*(("Error", finding) for finding in findings), ("error", "Corrupt")]
+        if keyword == "REPAIR":
+            return [("note", "The storage engine for the table doesn't support repair")]
+        if keyword != "CHECK":
+            await _analyze_table(table, plan_ctx.services, ctx)
+        if updates_histograms:
+            await update_histograms(DdlRun(ctx, plan_ctx.engine, plan_ctx.services, schema), table)
+        if finds_old_keys and has_old_keys(table):
+            return [("note", "Table has old collation keys; ALTER TABLE ... FORCE updates them"), ("status", "OK")]
+        if keyword == "OPTIMIZE":
+            return [("note", "Table does not support optimize, doing recreate + analyze instead"), ("status", "OK")]
+        return [("status", "OK")]
+
     async def run(ctx: SessionContext) -> Result:
-        qualified = {(database or ctx.database, table) for database, table in names}
-        if keyword in ("ANALYZE", "OPTIMIZE") and not qualified <= ctx.temporary.tables.keys():
+        qualified = [(database or ctx.database, table) for database, table in names]
+        if keyword in ("ANALYZE", "OPTIMIZE") and not all(key in ctx.temporary.tables for key in qualified):
             plan_ctx.engine.check_write(ctx)
         await statements.commit(ctx)
-        rows: list[tuple[str, str, str, str]] = []
-        for database, table in names:
-            schema = database or ctx.database
+        rows = []
+        for schema, name in qualified:
             if not schema:
                 raise mysql_error(ER.NO_DB_ERROR)
-            full, op = f"{schema}.{table}", keyword.lower()
-            definition = ctx.overlay_temporary_tables(plan_ctx.engine.catalog).table(schema, table)
-            if definition is None:
-                rows += [(full, op, *row) for row in _describe_missing(plan_ctx.services, keyword, schema, table)]
-            elif ctx.table_locks and not definition.temporary and (schema, table) not in ctx.table_locks:
-                rows.append((full, op, "Error", mysql_error(ER.TABLE_NOT_LOCKED, table).message))
-                rows.append((full, op, "status", "Operation failed"))
-            elif definition.id in plan_ctx.engine.crashed:
-                rows.append((full, op, "Error", mysql_error(ER.CRASHED_ON_USAGE, table).message))
-                rows.append((full, op, "error", "Corrupt"))
-            elif compares and (findings := await _check_rows(plan_ctx, ctx, definition)):
-                rows += [(full, op, "Error", finding) for finding in findings]
-                rows.append((full, op, "error", "Corrupt"))
-            elif keyword == "REPAIR":
-                rows.append((full, op, "note", "The storage engine for the table doesn't support repair"))
-            else:
-                if keyword != "CHECK":
-                    await analyze_table(definition, plan_ctx.services, ctx)
-                if updates_histograms:
-                    await update_histograms(DdlRun(ctx, plan_ctx.engine, plan_ctx.services, schema), definition)
-                if finds_old_keys and has_old_keys(definition):
-                    rows.append((full, op, "note", "Table has old collation keys; ALTER TABLE ... FORCE updates them"))
-                if keyword == "OPTIMIZE":
-                    note = "Table does not support optimize, doing recreate + analyze instead"
-                    rows.append((full, op, "note", note))
-                rows.append((full, op, "status", "OK"))
+            rows += [(f"{schema}.{name}", keyword.lower(), *message) for message in await maintain(ctx, schema, name)]
         return ResultSet(columns, rows)
 
     return ActionPlan(run, schema=updates_histograms, columns=columns)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 from collections.abc import Sequence
+from dataclasses import replace
 
 from sqlglot import exp
 
@@ -19,13 +19,13 @@ from aurora_mysql.sql.compiler.queries import compile_select, compile_target_row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.ddl.partitions import MAINTENANCE_ACTIONS, PartitionAction, check_values_clause
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.partitions.rules import to_sort_key, validate_partitioning, validate_subpartitions
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.populate import run_select
-from aurora_mysql.sql.statements.ddl.rows.generated import run_compiled
+from aurora_mysql.sql.statements.ddl.rows.evaluation import run_compiled
 
 
 async def apply_partitioning(run: DdlRun, table: Table, partitioning: Partitioning) -> Table:
@@ -34,15 +34,14 @@ async def apply_partitioning(run: DdlRun, table: Table, partitioning: Partitioni
     Raises:
         MySQLError: 1054, 1493, 1495, 1503, 1506, 1517, 1697 and others.
     """
-    names = column_name_map(table.columns)
     expression, sub = (
-        canonicalize(text, names, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, "partition function"))
+        canonicalize(text, table, lambda name: mysql_error(ER.BAD_FIELD_ERROR, name, "partition function"))
         for text in (partitioning.expression, partitioning.sub_expression)
     )
     partitions = await _evaluate_bounds(run, partitioning, partitioning.partitions)
-    normalized = dataclasses.replace(partitioning, expression=expression, sub_expression=sub, partitions=partitions)
+    normalized = replace(partitioning, expression=expression, sub_expression=sub, partitions=partitions)
     validate_subpartitions(normalized)
-    table = dataclasses.replace(table, partitioning=normalized)
+    table = replace(table, partitioning=normalized)
     # Validating thousands of partitions would block the event loop.
     await asyncio.to_thread(validate_partitioning, table)
     return table
@@ -52,30 +51,23 @@ async def _evaluate_bounds(
     run: DdlRun, partitioning: Partitioning, partitions: Sequence[Partition]
 ) -> tuple[Partition, ...]:
     """Return the partitions with their constant expressions evaluated, as the catalog stores them."""
-    bound_kind = "" if partitioning.kind not in ("RANGE", "LIST") else partitioning.kind
-    if any(bool(p.values) != bool(bound_kind) for p in partitions):
-        raise mysql_error(
-            ER.PARTITION_REQUIRES_VALUES_ERROR, partitioning.kind, "LESS THAN" if bound_kind == "RANGE" else "IN"
-        )
+    kind = partitioning.kind
+    if any(bool(p.values) != (kind in ("RANGE", "LIST")) for p in partitions):
+        raise mysql_error(ER.PARTITION_REQUIRES_VALUES_ERROR, kind, "LESS THAN" if kind == "RANGE" else "IN")
     if "COLUMNS" in partitioning.method:
         return tuple(partitions)
-    evaluated = []
-    for partition in partitions:
-        if all(_is_literal(value) for value in split_values(partition.values)):
-            evaluated.append(partition)
-            continue
-        selected = await run_select(run, f"SELECT {partition.values}")
-        row = list((await anext(read_batches(selected.rows)))[0])
-        if any(isinstance(value, str | bytes) for value in row):
-            raise mysql_error(ER.VALUES_IS_NOT_INT_TYPE_ERROR, partition.name)
-        evaluated.append(
-            dataclasses.replace(partition, values=",".join("NULL" if v is None else str(int(v)) for v in row))
-        )
-    return tuple(evaluated)
+    return tuple([replace(partition, values=await _evaluate_values(run, partition)) for partition in partitions])
 
 
-def _is_literal(value: str) -> bool:
-    return value.upper() in (MAXVALUE, "NULL") or value.removeprefix("-").isdigit()
+async def _evaluate_values(run: DdlRun, partition: Partition) -> str:
+    values = split_values(partition.values)
+    if all(value.upper() in (MAXVALUE, "NULL") or value.removeprefix("-").isdigit() for value in values):
+        return partition.values
+    selected = await run_select(run, f"SELECT {partition.values}")
+    row = list((await anext(read_batches(selected.rows)))[0])
+    if any(isinstance(value, str | bytes) for value in row):
+        raise mysql_error(ER.VALUES_IS_NOT_INT_TYPE_ERROR, partition.name)
+    return ",".join("NULL" if value is None else str(int(value)) for value in row)
 
 
 async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -> Result:
@@ -92,7 +84,7 @@ async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -
     if partitioning is None:
         raise mysql_error(ER.PARTITION_MGMT_ON_NONPARTITIONED)
     if action.kind == "REMOVE":
-        return await _commit(run, dataclasses.replace(table, partitioning=None))
+        return await _commit(run, replace(table, partitioning=None))
     check_values_clause(partitioning.method, action.values)
     if partitioning.sub_method and any(
         len(new.subpartitions) not in (0, partitioning.sub_count) for new in action.new_partitions
@@ -126,7 +118,7 @@ def plan_removal(table: Table, action: PartitionAction) -> tuple[Table, str]:
             raise mysql_error(ER.DROP_LAST_PARTITION)
         paths = [PartitionPath(position) for position in positions]
         remaining = tuple(one for at, one in enumerate(partitioning.partitions) if at not in positions)
-        table = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=remaining))
+        table = replace(table, partitioning=replace(partitioning, partitions=remaining))
     conditions = [partitioning.path_condition(path) for path in paths]
     if None in conditions:
         raise unsupported("removing rows of KEY partitions")
@@ -135,42 +127,40 @@ def plan_removal(table: Table, action: PartitionAction) -> tuple[Table, str]:
 
 def _replace_partitions(table: Table, partitioning: Partitioning, partitions: tuple[Partition, ...]) -> Table:
     """Return `table` with other partitions, which are validated."""
-    new = dataclasses.replace(partitioning, partitions=partitions)
+    new = replace(partitioning, partitions=partitions)
     validate_subpartitions(new)
     if any(partition.subpartitions for partition in (*partitioning.partitions, *partitions)):
         # Once a table has named subpartitions, MySQL shows the names of all of them.
-        named = (dataclasses.replace(one, subpartitions=new.list_subpartitions(one)) for one in partitions)
-        new = dataclasses.replace(new, partitions=tuple(named))
-    table = dataclasses.replace(table, partitioning=new)
+        named = (replace(one, subpartitions=new.list_subpartitions(one)) for one in partitions)
+        new = replace(new, partitions=tuple(named))
+    table = replace(table, partitioning=new)
     validate_partitioning(table)
     return table
 
 
 async def _resize(run: DdlRun, partitioning: Partitioning, action: PartitionAction) -> tuple[Partition, ...]:
+    existing = partitioning.partitions
     is_hashed = partitioning.kind in ("HASH", "KEY")
     if action.kind == "COALESCE":
         if not is_hashed:
             raise mysql_error(ER.COALESCE_ONLY_ON_HASH_PARTITION)
-        if action.count >= len(partitioning.partitions):
+        if action.count >= len(existing):
             raise mysql_error(ER.DROP_LAST_PARTITION)
-        return partitioning.partitions[: len(partitioning.partitions) - action.count]
+        return existing[: len(existing) - action.count]
     if action.count:
         if not is_hashed:
             raise mysql_error(ER.PARTITIONS_MUST_BE_DEFINED_ERROR, partitioning.kind)
-        return partitioning.partitions + tuple(
-            Partition(f"p{len(partitioning.partitions) + n}") for n in range(action.count)
-        )
-    return partitioning.partitions + await _evaluate_bounds(run, partitioning, action.new_partitions)
+        return existing + tuple(Partition(f"p{len(existing) + n}") for n in range(action.count))
+    return existing + await _evaluate_bounds(run, partitioning, action.new_partitions)
 
 
 def _find_positions(partitioning: Partitioning, action: PartitionAction) -> list[int]:
     if action.names is None:
         return list(range(len(partitioning.partitions)))
-    matches = [partitioning.find_position(name) for name in action.names]
-    positions = [position for position in matches if position is not None]
-    if len(positions) < len(matches):
+    positions = {partitioning.find_position(name) for name in action.names}
+    if None in positions:
         raise mysql_error(ER.DROP_PARTITION_NON_EXISTENT, action.kind)
-    return sorted(set(positions))
+    return sorted(position for position in positions if position is not None)
 
 
 def _find_paths(table: Table, partitioning: Partitioning, action: PartitionAction) -> list[PartitionPath]:

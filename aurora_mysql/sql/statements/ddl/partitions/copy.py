@@ -25,7 +25,7 @@ from aurora_mysql.sql.statements.ddl.partitions.alter import count_matching_rows
 from aurora_mysql.sql.statements.ddl.partitions.exchange import plan_exchange
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
-from aurora_mysql.sql.statements.ddl.rows.generated import evaluate
+from aurora_mysql.sql.statements.ddl.rows.evaluation import evaluate
 from aurora_mysql.sql.statements.ddl.rows.online import process_rows
 from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild
 
@@ -37,8 +37,8 @@ class _Copy(Rebuild):
     """Fills the next storage of `old` with rows whose uniqueness is known."""
 
     def __init__(self, run: DdlRun, old: Table, new: Table) -> None:
-        altered = AlteredTable(new, {column.name.lower(): column.name for column in old.columns}, run.zone)
-        super().__init__(run, old, altered, is_online=True, is_forced=False)
+        altered = AlteredTable(old, new, {column.name.lower(): column.name for column in old.columns}, run.zone)
+        super().__init__(run, altered, is_online=True, is_forced=False)
 
     async def check_all(self) -> None:
         """Do nothing, because every unique index has the partitioning columns."""
@@ -106,9 +106,8 @@ async def try_copy_partitions(run: DdlRun, turn: AlterTurn, table: Table, action
         for copy in copies:
             stack.push_async_callback(copy.close)
         if receiver is not None:
-            await (
-                await stack.enter_async_context(run.engine.schema.with_alter_turn(run.ctx, receiver.old))
-            ).lock_table()
+            other_turn = await stack.enter_async_context(run.engine.schema.with_alter_turn(run.ctx, receiver.old))
+            await other_turn.lock_table()
             plan_exchange(run, table, action)  # a new foreign key may reference the other table
             await _take_other_rows(run, split, receiver, condition)
         await process_rows(run, turn, split, await batches.count_rows(run, table))

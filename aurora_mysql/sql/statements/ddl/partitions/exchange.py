@@ -27,7 +27,7 @@ def plan_exchange(run: DdlRun, table: Table, action: PartitionAction) -> tuple[T
     Raises:
         MySQLError: 1505, 1732, 1733, 1734, 1735, 1736, 1740.
     """
-    if (action.other[0] or run.database, action.other[1]) in run.ctx.temporary.tables:
+    if run.find_temporary_table(*action.other) is not None:
         raise mysql_error(ER.PARTITION_EXCHANGE_TEMP_TABLE, action.other[1])
     assert action.names is not None
     other, partitioning, name = run.get_table(*action.other), table.partitioning, action.names[0]

@@ -11,6 +11,7 @@ from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
+from aurora_mysql.sql.statements.ddl.table_builder import find_repeated_name
 
 #: MySQL's limit on the partitions of a table, or on its subpartitions if it has any.
 MAX_PARTITIONS = 8192
@@ -63,11 +64,8 @@ def validate_subpartitions(partitioning: Partitioning) -> None:
 
 
 def _check_names(names: Iterable[str]) -> None:
-    seen: set[str] = set()
-    for name in names:
-        if name.lower() in seen:
-            raise mysql_error(ER.SAME_NAME_PARTITION, name)
-        seen.add(name.lower())
+    if (name := find_repeated_name(names)) is not None:
+        raise mysql_error(ER.SAME_NAME_PARTITION, name)
 
 
 def _check_range_order(partitioning: Partitioning) -> None:

@@ -32,13 +32,8 @@ def parse_event_interval(amount: str, unit: str) -> tuple[int, int]:
         raise unsupported("MICROSECOND")
     parts = interval_parts(amount, unit, 0)
     months, micros = (0, 0) if parts is None else (parts[0], int(parts[1]))
-    if (
-        months < 0
-        or micros < 0
-        or not months + micros
-        or micros > _MAX_AMOUNT * 60 * _SECOND_US
-        or months > _MAX_AMOUNT
-    ):
+    is_in_range = 0 <= months <= _MAX_AMOUNT and 0 <= micros <= _MAX_AMOUNT * 60 * _SECOND_US
+    if not (is_in_range and months + micros):
         raise mysql_error(ER.EVENT_INTERVAL_NOT_POSITIVE_OR_TOO_BIG)
     return months, micros
 
@@ -54,41 +49,30 @@ def compute_next_execution(event: Event, after_us: int) -> int | None:
     months, micros = parse_event_interval(event.interval_value, event.interval_unit)
     if event.starts_us > after_us:
         due: int | None = event.starts_us
-    elif micros > _HOUR_US:
-        due = _compute_next_local(event, dt.timedelta(microseconds=micros), after_us)
-    elif micros:
+    elif 0 < micros <= _HOUR_US:
         due = event.starts_us + ((after_us - event.starts_us) // micros + 1) * micros
     else:
-        due = _compute_next_monthly(event, months, after_us)
+        due = _compute_next_local(event, months, dt.timedelta(microseconds=micros), after_us)
     if due is None or (event.ends_us and due > event.ends_us):
         return None
     return due
 
 
-def _compute_next_local(event: Event, interval: dt.timedelta, after_us: int) -> int | None:
-    tz = zone(event.time_zone) or dt.UTC
-    start = _to_local_datetime(event.starts_us, tz)
-    due = start + (_to_local_datetime(after_us, tz) - start) // interval * interval
-    while (due_us := int(due.replace(tzinfo=tz).timestamp()) * _SECOND_US) <= after_us:
-        if dt.datetime.max - due < interval:
-            return None
-        due += interval
-    return due_us
-
-
-def _compute_next_monthly(event: Event, months: int, after_us: int) -> int | None:
+def _compute_next_local(event: Event, months: int, interval: dt.timedelta, after_us: int) -> int | None:
+    """Advance by `interval` on the clock of the event's time zone, or by `months` if `interval` is zero."""
     tz = zone(event.time_zone) or dt.UTC
     start = _to_local_datetime(event.starts_us, tz)
     now = _to_local_datetime(after_us, tz)
-    steps = max(((now.year - start.year) * 12 + now.month - start.month) // months - 1, 0)
-    while True:
-        due = add_months(start, months * steps)
+    elapsed_months = (now.year - start.year) * 12 + now.month - start.month
+    steps = (now - start) // interval if interval else max(elapsed_months // months - 1, 0)
+    while steps * interval <= dt.datetime.max - start:
+        due = start + steps * interval if interval else add_months(start, steps * months)
         if due is None:
-            return None
-        due_us = int(due.replace(tzinfo=tz).timestamp()) * _SECOND_US
-        if due_us > after_us:
+            break
+        if (due_us := int(due.replace(tzinfo=tz).timestamp()) * _SECOND_US) > after_us:
             return due_us
         steps += 1
+    return None
 
 
 def _to_local_datetime(us: int, tz: dt.tzinfo) -> dt.datetime:

@@ -18,7 +18,7 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result, Value
 from aurora_mysql.sql.routines.program import event_program, remaining_body
 from aurora_mysql.sql.routines.variables import Variables
-from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation
 from aurora_mysql.sql.statements.ddl.programs.event_schedule import (
     MAX_LATE_US,
     UNITS,
@@ -50,9 +50,7 @@ class EventSpec:
 
 
 def plan_event(cur: TokenCursor, plan_ctx: PlanContext, operation: str, definer: str) -> Plan:
-    """Plan CREATE, ALTER or DROP EVENT, with `cur` positioned after the keyword EVENT. Raises 1064."""
-    if operation == "DROP":
-        return _plan_drop(cur, plan_ctx)
+    """Plan CREATE or ALTER EVENT, with `cur` positioned after the keyword EVENT. Raises 1064."""
     if_not_exists = operation == "CREATE" and cur.accept_word("IF", "NOT", "EXISTS")
     database, name = cur.expect_program_name()
     start = cur.position
@@ -62,11 +60,11 @@ def plan_event(cur: TokenCursor, plan_ctx: PlanContext, operation: str, definer:
     plan_ctx.require("EVENT", database or plan_ctx.database)
     if spec.rename is not None:
         plan_ctx.require("EVENT", spec.rename[0] or plan_ctx.database)
-    if operation == "CREATE":
-        if not spec.has_schedule or "body" not in spec.changes:
-            raise cur.syntax_error()
-        return DdlPlan(plan_ctx, lambda run: _create(run, database, name, spec, definer, if_not_exists))
-    return DdlPlan(plan_ctx, lambda run: _alter(run, database, name, spec, definer))
+    if operation != "CREATE":
+        return DdlPlan(plan_ctx, lambda run: _alter(run, database, name, spec, definer))
+    if "body" not in spec.changes:
+        raise cur.syntax_error()
+    return DdlPlan(plan_ctx, lambda run: _create(run, database, name, spec, definer, if_not_exists))
 
 
 def _parse_clauses(cur: TokenCursor, *, alter: bool) -> EventSpec:
@@ -182,8 +180,8 @@ async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, define
         async with run.lock_schema(database):
             if not _is_skipped(run, database, name, if_not_exists):
                 event = Event(run.resolve_schema(database), name, **spec.changes, **schedule, creation=creation)
-                return await _store_new(run, event)
-    return ok_with_note(run, ER.EVENT_ALREADY_EXISTS, name)
+                return await _store(run, event, spec)
+    return run.note(ER.EVENT_ALREADY_EXISTS, name)
 
 
 def _is_skipped(run: DdlRun, database: str, name: str, if_not_exists: bool) -> bool:
@@ -194,15 +192,21 @@ def _is_skipped(run: DdlRun, database: str, name: str, if_not_exists: bool) -> b
     return is_taken
 
 
-async def _store_new(run: DdlRun, event: Event) -> Result:
-    event_program(event, is_new=True)
-    event = _disable_if_replicated(run, event)
-    if event.status == "ENABLED" and is_expired(event):
+async def _store(run: DdlRun, event: Event, spec: EventSpec, old_key: tuple[str, str] | None = None) -> Result:
+    """Commit a new event, or an altered one in the place of `old_key`."""
+    event_program(event, is_new="body" in spec.changes)
+    if event.status == "ENABLED" and run.ctx.origin_server_id:
+        # The scheduler must not run an event of a replication source, whose effects arrive as rows.
+        event = dataclasses.replace(event, status="SLAVESIDE_DISABLED")
+    elif event.status == "ENABLED" and spec.has_schedule and is_expired(event):
         if not event.preserve:
-            return ok_with_note(run, ER.EVENT_CANNOT_CREATE_IN_THE_PAST)
+            if old_key is not None:
+                raise mysql_error(ER.EVENT_CANNOT_ALTER_IN_THE_PAST)
+            return run.note(ER.EVENT_CANNOT_CREATE_IN_THE_PAST)
         event = dataclasses.replace(event, status="DISABLED")
-        ok_with_note(run, ER.EVENT_EXEC_TIME_IN_THE_PAST)
-    await run.commit(CatalogDelta(events={(event.database, event.name): event}))
+        run.note(ER.EVENT_EXEC_TIME_IN_THE_PAST)
+    key = (event.database, event.name)
+    await run.commit(CatalogDelta(events={old_key or key: None, key: event}))
     return Ok(warnings=len(run.ctx.warnings))
 
 
@@ -213,60 +217,28 @@ async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer
         # This is how a switchover or a cutover continues the schedule of another server.
         now_us = min(int(time_s) * 1_000_000, now_us + MAX_LATE_US)
     async with run.lock_schema(schema, (spec.rename and spec.rename[0]) or schema):
-        return await _store_altered(run, (schema, name), spec, definer, schedule, now_us)
+        key = (run.get_writable_schema(schema).name, name)
+        catalog = run.engine.catalog
+        if (event := catalog.events.get(key)) is None:
+            raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
+        check_system_definer(catalog, run.ctx, event.creation.definer)
+        if spec.rename is not None:
+            target = run.get_writable_schema(spec.rename[0] or schema).name
+            event = dataclasses.replace(event, database=target, name=check_identifier(spec.rename[1]))
+            if (event.database, event.name) in catalog.events:
+                raise mysql_error(ER.EVENT_ALREADY_EXISTS, event.name)
+        base = capture_creation(run, definer, schema, now_us) if "body" in spec.changes else event.creation
+        creation = dataclasses.replace(base, definer=definer, created_us=event.creation.created_us, changed_us=now_us)
+        return await _store(run, dataclasses.replace(event, **spec.changes, **schedule, creation=creation), spec, key)
 
 
-async def _store_altered(
-    run: DdlRun, key: tuple[str, str], spec: EventSpec, definer: str, schedule: _Schedule, now_us: int
-) -> Result:
-    schema, name = run.get_writable_schema(key[0]).name, key[1]
-    catalog = run.engine.catalog
-    event = catalog.events.get((schema, name))
-    if event is None:
-        raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
-    check_system_definer(catalog, run.ctx, event.creation.definer)
-    if spec.rename is not None:
-        target = run.get_writable_schema(spec.rename[0] or schema).name
-        key = (target, check_identifier(spec.rename[1]))
-        if key in catalog.events:
-            raise mysql_error(ER.EVENT_ALREADY_EXISTS, key[1])
-    current = capture_creation(run, definer, schema, now_us)
-    if "body" not in spec.changes:
-        current = dataclasses.replace(event.creation, definer=definer, changed_us=now_us)
-    creation = dataclasses.replace(current, created_us=event.creation.created_us, changed_us=now_us)
-    changed = dataclasses.replace(event, database=key[0], name=key[1], **spec.changes, **schedule, creation=creation)
-    event_program(changed, is_new="body" in spec.changes)
-    changed = _disable_if_replicated(run, changed)
-    if spec.has_schedule and changed.status == "ENABLED" and is_expired(changed):
-        if not changed.preserve:
-            raise mysql_error(ER.EVENT_CANNOT_ALTER_IN_THE_PAST)
-        changed = dataclasses.replace(changed, status="DISABLED")
-        ok_with_note(run, ER.EVENT_EXEC_TIME_IN_THE_PAST)
-    await run.commit(CatalogDelta(events={(schema, name): None, key: changed}))
-    return Ok(warnings=len(run.ctx.warnings))
-
-
-def _disable_if_replicated(run: DdlRun, event: Event) -> Event:
-    """Keep the scheduler from running an event of a replication source, whose effects arrive as rows."""
-    is_replicated = run.ctx.origin_server_id and event.status == "ENABLED"
-    return dataclasses.replace(event, status="SLAVESIDE_DISABLED") if is_replicated else event
-
-
-def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    if_exists = cur.accept_word("IF", "EXISTS")
-    database, name = cur.expect_program_name()
-    cur.expect_end()
-    plan_ctx.require("EVENT", database or plan_ctx.database)
-
-    async def drop(run: DdlRun) -> Result:
-        key = (run.resolve_schema(database), name)
-        async with run.lock_schema():
-            if key not in run.engine.catalog.events:
-                if not if_exists:
-                    raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
-                return ok_with_note(run, ER.SP_DOES_NOT_EXIST, "Event", name)
-            check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
-            await run.commit(CatalogDelta(events={key: None}))
-        return Ok()
-
-    return DdlPlan(plan_ctx, drop)
+async def drop_event(run: DdlRun, database: str, name: str, if_exists: bool) -> Result:
+    key = (run.resolve_schema(database), name)
+    async with run.lock_schema():
+        if key not in run.engine.catalog.events:
+            if not if_exists:
+                raise mysql_error(ER.EVENT_DOES_NOT_EXIST, name)
+            return run.note(ER.SP_DOES_NOT_EXIST, "Event", name)
+        check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
+        await run.commit(CatalogDelta(events={key: None}))
+    return Ok()

@@ -16,7 +16,6 @@ from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.functions.lookup import is_builtin
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.ddl.printer import type_text
-from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.routines.call import missing_routine_error
@@ -25,16 +24,9 @@ from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
 from aurora_mysql.sql.routines.written_text import WrittenText
 from aurora_mysql.sql.statements.admin.grants import merge_grant
-from aurora_mysql.sql.statements.ddl.plan import (
-    SYSTEM_SCHEMAS,
-    DdlPlan,
-    DdlRun,
-    capture_creation,
-    ok_with_note,
-    raise_or_note,
-)
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlPlan, DdlRun, capture_creation
 from aurora_mysql.sql.statements.ddl.programs.body_warnings import warn_about_program
-from aurora_mysql.sql.statements.ddl.programs.events import plan_event
+from aurora_mysql.sql.statements.ddl.programs.events import drop_event, plan_event
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
 from aurora_mysql.sql.statements.ddl.views import get_current_definer, parse_definer
 
@@ -58,10 +50,10 @@ def plan_routine(text: str, written: str, plan_ctx: PlanContext) -> Plan:
     kind = cur.accept_any("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
     if kind is None:
         raise unsupported("loadable functions") if cur.peek_word("AGGREGATE") else cur.syntax_error()
-    if kind == "EVENT":
-        return plan_event(cur, plan_ctx, operation, definer)
     if operation == "DROP":
         return _plan_drop(cur, plan_ctx, kind)
+    if kind == "EVENT":
+        return plan_event(cur, plan_ctx, operation, definer)
     if operation != "CREATE":
         if kind == "TRIGGER":
             raise cur.syntax_error()
@@ -91,13 +83,10 @@ def _parse_characteristics(cur: TokenCursor) -> dict[str, object]:
             options["deterministic"] = True
         elif cur.accept_word("SQL", "SECURITY"):
             options["security"] = cur.expect_any("DEFINER", "INVOKER")
+        elif access := next((words for words in _ACCESS if cur.accept_word(*words)), None):
+            options["access"] = " ".join(access)
         else:
-            for words in _ACCESS:
-                if cur.accept_word(*words):
-                    options["access"] = " ".join(words)
-                    break
-            else:
-                return options
+            return options
 
 
 def _plan_create_routine(cur: TokenCursor, source: WrittenText, plan_ctx: PlanContext, kind: str, definer: str) -> Plan:
@@ -124,12 +113,12 @@ def _plan_create_routine(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
         built_in = find_rds_procedure(run.resolve_schema(database), kind, name)
         if built_in is not None and built_in.body == body:
             # A dump of all databases includes these procedures, and must be restorable.
-            return ok_with_note(run, ER.SP_ALREADY_EXISTS, kind, name)
+            return run.note(ER.SP_ALREADY_EXISTS, kind, name)
         async with run.lock_schema(database):
             schema = run.get_writable_schema(database).name
             key = (schema, kind, check_identifier(name, ER.SP_WRONG_NAME).lower())
             if key in run.engine.catalog.routines:
-                return raise_or_note(run, ER.SP_ALREADY_EXISTS, kind, name, lenient=if_not_exists)
+                return run.raise_or_note(ER.SP_ALREADY_EXISTS, kind, name, lenient=if_not_exists)
             creation = capture_creation(run, definer, schema, _read_clock_us(run))
             routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
             try:
@@ -140,7 +129,7 @@ def _plan_create_routine(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
             await run.commit(CatalogDelta(routines={key: routine}, grants=grants))
         if kind == "FUNCTION" and is_builtin(name):
             # The function can be called only by its qualified name.
-            return ok_with_note(run, ER.NATIVE_FCT_NAME_COLLISION, name)
+            return run.note(ER.NATIVE_FCT_NAME_COLLISION, name)
         return Ok()
 
     return DdlPlan(plan_ctx, create)
@@ -201,9 +190,7 @@ def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
         if table_database and table_database != schema:
             raise mysql_error(ER.TRG_IN_WRONG_SCHEMA)
         if not database and schema != run.database:
-            run.ctx.warn(
-                "Warning", *extension(ER.TRG_IN_WRONG_SCHEMA, "A trigger's name without the database of its table")
-            )
+            run.warn_about_extension(ER.TRG_IN_WRONG_SCHEMA, "A trigger's name without the database of its table")
         if (schema, table_name) in run.engine.catalog.views:
             raise mysql_error(ER.WRONG_OBJECT, schema, table_name, "BASE TABLE")
         if (schema, table_name) in run.ctx.temporary.tables:
@@ -216,7 +203,7 @@ def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanCo
         table = run.get_table(schema, table_name)
         key = (schema, check_identifier(name))
         if key in catalog.triggers:
-            return raise_or_note(run, ER.TRG_ALREADY_EXISTS, lenient=if_not_exists)
+            return run.raise_or_note(ER.TRG_ALREADY_EXISTS, lenient=if_not_exists)
         same = [t for t in catalog.triggers_of.get((schema, table.name), ()) if (t.timing, t.event) == (timing, event)]
         names = [t.name for t in same]
         if other and other not in names:
@@ -239,6 +226,9 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
     if_exists = cur.accept_word("IF", "EXISTS")
     database, name = cur.expect_program_name()
     cur.expect_end()
+    if kind == "EVENT":
+        plan_ctx.require("EVENT", database or plan_ctx.database)
+        return DdlPlan(plan_ctx, lambda run: drop_event(run, database, name, if_exists))
     if kind == "TRIGGER":
         return _plan_drop_trigger(plan_ctx, database, name, if_exists)
     plan_ctx.require("ALTER ROUTINE", database or plan_ctx.database, routine_level(kind, name))
@@ -247,13 +237,13 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
         schema = run.resolve_schema(database)
         key = (schema, kind, name.lower())
         if find_rds_procedure(*key) is not None:
-            return raise_or_note(run, ER.NO_SYSTEM_SCHEMA_ACCESS, "mysql", lenient=if_exists)
+            return run.raise_or_note(ER.NO_SYSTEM_SCHEMA_ACCESS, "mysql", lenient=if_exists)
         async with run.lock_schema():
             catalog = run.engine.catalog
             if key not in catalog.routines:
                 if not if_exists:
                     raise missing_routine_error(kind, schema, name)
-                return ok_with_note(run, ER.SP_DOES_NOT_EXIST, kind, f"{schema}.{name}")
+                return run.note(ER.SP_DOES_NOT_EXIST, kind, f"{schema}.{name}")
             check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)
             level = (schema, routine_level(kind, name))
             revoked = {k: None for k in catalog.grants if k[2:] == level}
@@ -276,7 +266,7 @@ def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exist
             if trigger is None and not if_exists and key[0] not in {*run.catalog.databases, *SYSTEM_SCHEMAS}:
                 raise mysql_error(ER.BAD_DB_ERROR, key[0])
             if trigger is None:
-                return raise_or_note(run, ER.TRG_DOES_NOT_EXIST, lenient=if_exists)
+                return run.raise_or_note(ER.TRG_DOES_NOT_EXIST, lenient=if_exists)
             if (trigger.database, trigger.table) not in tables:
                 raise StalePlanError("the trigger needs the lock and the privilege of another table")
             await run.commit(CatalogDelta(triggers={(trigger.database, trigger.name): None}))

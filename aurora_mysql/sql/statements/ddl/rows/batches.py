@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import json
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
@@ -19,17 +20,18 @@ from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import FIRST_DAY, LAST_DAY, ZeroDate, decode_day_number
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
+from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.arrow_results import rebuild_duckdb_error
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
+from aurora_mysql.engine.transaction.write_input import create_spool
 from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.ddl.rows.sorter import BatchSorter
 from aurora_mysql.util.lsn import ZERO_LSN
 from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import create_on_thread
@@ -149,6 +151,35 @@ def register(cursor: duckdb.DuckDBPyConnection, table: Table, batch: pa.Table) -
         cursor.unregister(_REGISTERED)
 
 
+class _BatchSorter:
+    """Sorts rows by a binary key. DuckDB's own sort fails on a table that is much larger than its memory limit.
+
+    Values pass through the spool as bytes, so no type needs a conversion. The methods block, and raise 1114 if the disk
+    is full.
+    """
+
+    def __init__(self, engine: Engine, schema: pa.Schema) -> None:
+        self._spool, self._schema = create_spool(engine, is_keyed=True), schema
+
+    def add(self, keys: pa.Array, rows: pa.RecordBatch) -> None:
+        arrays = [array.view(_get_raw_type(array.type)).cast(pa.binary()) for array in rows.columns]
+        self._spool.add_arrays([keys, *arrays], [False] * (1 + len(arrays)))
+
+    def read(self, max_rows: int) -> Iterator[pa.RecordBatch]:
+        """Yield all rows in order, at most `max_rows` at a time."""
+        start, described = 0, json.dumps(["binary"] * len(self._schema))
+        while rows := self._spool.read(start, max_rows):
+            start, arrays = start + len(rows), []
+            for kind, (buffers, _) in zip(self._schema.types, rows.build_arrays(described), strict=True):
+                raw = pa.Array.from_buffers(pa.binary(), len(rows), list(map(pa.py_buffer, buffers)))
+                arrays.append(raw.cast(_get_raw_type(kind)).view(kind))
+            yield pa.record_batch(arrays, schema=self._schema)
+
+
+def _get_raw_type(kind: pa.DataType) -> pa.DataType:
+    return pa.binary() if kind in (pa.string(), pa.binary()) else pa.binary(kind.byte_width)
+
+
 class TableScan:
     """Reads a table in batches, as it was at `lsn`."""
 
@@ -164,13 +195,13 @@ class TableScan:
     async def read(self) -> pa.Table | None:
         """Return the next batch, or None at the end."""
         if self._is_ordered and self._sorted is None:
-            sorter = BatchSorter(self._run.engine, self._schema)
+            sorter = _BatchSorter(self._run.engine, self._schema)
             while await run_on_column_store(self._run, partial(self._sort_part, sorter), self._snapshot.cursor):
                 pass
             self._sorted = sorter.read(self._fetch_rows)
         return await run_on_column_store(self._run, self._read, self._snapshot.cursor)
 
-    def _sort_part(self, sorter: BatchSorter, cursor: duckdb.DuckDBPyConnection) -> bool:
+    def _sort_part(self, sorter: _BatchSorter, cursor: duckdb.DuckDBPyConnection) -> bool:
         if (part := self._fetch(cursor)) is None:
             self._readers.close()
             return False

@@ -21,14 +21,14 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
+from aurora_mysql.sql.statements.ddl.foreign_keys import find_parent
 from aurora_mysql.sql.statements.ddl.rows.classification import values_may_change
 
 
-def select_checks_to_validate(old: Table, altered: AlteredTable) -> list[Check]:
+def select_checks_to_validate(altered: AlteredTable) -> list[Check]:
     """Return the enforced checks that are new, or that read a column whose values may change."""
     changing: set[str] = set()
-    for column in altered.table.columns:
-        source = old.column(altered.origin.get(column.name.lower()) or "")
+    for source, column in altered.pair_columns():
         if source is not None and (values_may_change(source, column) or source.generated != column.generated):
             changing.add(column.name.lower())
     if changing:
@@ -89,10 +89,8 @@ def refuse_orphans(cursor: duckdb.DuckDBPyConnection, catalog: Catalog, altered:
     """Raise 1452 if a row of the relation `source` has no parent under a new foreign key."""
     table = altered.table
     for fk in table.foreign_keys:
-        is_own = (fk.ref_database, fk.ref_table) == (table.database, table.name)
-        parent = table if is_own else catalog.table(fk.ref_database, fk.ref_table)
-        if fk.name in altered.new_foreign_keys and parent is not None:
-            parents = source if is_own else f"vol.main.{parent.physical_name}"
+        if fk.name in altered.new_foreign_keys and (parent := find_parent(table, fk, catalog)) is not None:
+            parents = source if parent is table else f"vol.main.{parent.physical_name}"
             if cursor.execute(_build_orphan_query(table, fk, source, parents)).fetchall():
                 raise mysql_error(ER.NO_REFERENCED_ROW_2, format_foreign_key(table, fk))
 

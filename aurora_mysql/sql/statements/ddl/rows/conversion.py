@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 
 from aurora_mysql.catalog.column_conversion import conversion_source, make_column_converter
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
-from aurora_mysql.catalog.model import HIDDEN_KEY, Column, ColumnType, Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, ColumnType
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES, INTEGER_BITS
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
@@ -21,25 +21,23 @@ from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.catalog.values.value_types import StorageValue
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
-from aurora_mysql.engine.auto_increment import max_auto_increment
+from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT, max_auto_increment
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_range, arrow_type
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.statement_values import statement_time
-from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns, unquote_keywords
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
-from aurora_mysql.sql.statements.ddl.alter_validation import list_referencing_keys
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
+from aurora_mysql.sql.statements.ddl.foreign_keys import list_referencing_keys
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.ddl.rows.auto_increment import compute_first_id, fill_auto_increment
 from aurora_mysql.sql.statements.ddl.rows.batches import build_batch, run_on_column_store, to_rows
 from aurora_mysql.sql.statements.ddl.rows.classification import (
-    find_origin,
     list_computed_defaults,
     values_may_change,
     would_mysql_copy,
 )
-from aurora_mysql.sql.statements.ddl.rows.generated import evaluate, fill_generated, list_generated_positions
+from aurora_mysql.sql.statements.ddl.rows.evaluation import evaluate
 from aurora_mysql.util.gil import yield_gil
 
 _MAX_NULL_WARNINGS = 1024
@@ -56,11 +54,12 @@ class RowConverter:
         highest: the largest AUTO_INCREMENT value among them, or else the largest hidden key.
     """
 
-    def __init__(self, run: DdlRun, old: Table, altered: AlteredTable, *, renumbers_keys: bool = True) -> None:
+    def __init__(self, run: DdlRun, altered: AlteredTable, *, renumbers_keys: bool = True) -> None:
         """With `renumbers_keys`, hidden keys start again at 1, which also repairs duplicate ones."""
-        self._run, self._old, self._altered, self._renumbers_keys = run, old, altered, renumbers_keys
+        self._run, self._altered, self._renumbers_keys = run, altered, renumbers_keys
+        old = altered.old
         self._now = statement_time(run.ctx)
-        self._first_id = compute_first_id(old, altered, run.engine.auto_increment.peek(old))
+        self._first_id = self._compute_first_id()
         self._constants: dict[str, StorageValue] = {}
         self.rows = self.highest = 0
         keys = [fk.columns for fk in old.foreign_keys if fk.name in {kept.name for kept in altered.table.foreign_keys}]
@@ -72,9 +71,11 @@ class RowConverter:
         """Return the batch in the new columns."""
         new = self._altered.table
         converted = await run_on_column_store(self._run, partial(self._convert_columns, batch))
-        if list_generated_positions(new) or list_computed_defaults(self._old, self._altered):
-            rows = await self._fill_defaults(await asyncio.to_thread(to_rows, new, converted))
-            rows = await fill_generated(self._run, new, rows, rows_before=self.rows)
+        if computations := _list_computations(self._altered):
+            rows = await asyncio.to_thread(to_rows, new, converted)
+            for position, expression in computations:
+                values = await evaluate(self._run, new, rows, [expression], [new.columns[position]])
+                await asyncio.to_thread(self._store_values, position, values, rows)
             converted = await asyncio.to_thread(build_batch, new, rows)
         self.rows += batch.num_rows
         if (counted := new.auto_increment_column or new.column(HIDDEN_KEY)) is not None:
@@ -90,6 +91,23 @@ class RowConverter:
         del warnings[warning_count:]
         return converted
 
+    def compute_counter(self, highest: int) -> int:
+        """Return the altered table's next AUTO_INCREMENT value or hidden key. `highest` is the largest stored one."""
+        altered = self._altered
+        if altered.table.auto_increment_column is not None:
+            highest = 0 if altered.old.has_sequence else highest  # the check before the first insert finds it again
+            return min(max(highest + 1, self._compute_first_id()), AUTO_INCREMENT_LIMIT)
+        return highest + 1 if HIDDEN_KEY in altered.table.position else altered.auto_increment or 1
+
+    def _compute_first_id(self) -> int:
+        """Return the first value that the altered table generates, given the old table's current counter."""
+        altered = self._altered
+        if altered.auto_increment is not None:
+            return min(max(altered.auto_increment, 1), AUTO_INCREMENT_LIMIT)
+        column = altered.old.auto_increment_column
+        is_kept = column is not None and column.name in altered.origin.values()
+        return self._run.engine.auto_increment.peek(altered.old) if is_kept else 1
+
     def _convert_columns(self, batch: pa.Table, cursor: duckdb.DuckDBPyConnection) -> pa.Table:
         columns = self._altered.table.columns
         if batch.num_rows:
@@ -97,7 +115,7 @@ class RowConverter:
         return pa.table([self._convert_column(c, batch, cursor) for c in columns], names=[c.name for c in columns])
 
     def _convert_column(self, column: Column, batch: pa.Table, cursor: duckdb.DuckDBPyConnection) -> pa.Array:
-        source, kind = find_origin(column.name, self._old, self._altered), arrow_type(column.type)
+        source, kind = self._altered.find_origin(column.name), arrow_type(column.type)
         count = batch.num_rows
         if column.generated is not None:
             return pa.nulls(count, kind)
@@ -110,7 +128,7 @@ class RowConverter:
             return pa.array(range(first, first + count), pa.uint64()).cast(kind, safe=False)
         if source is None:
             return pa.repeat(arrow_array([self.get_added_value(column)], kind)[0], count)
-        array = batch.column(self._old.position[source.name.lower()])
+        array = batch.column(self._altered.old.position[source.name.lower()])
         array = array.chunk(0) if array.num_chunks == 1 else array.combine_chunks()  # which copies even one chunk
         replaces_nulls = bool(array.null_count) and not column.nullable and not column.auto_increment
         if replaces_nulls and not self._turns_null_to_now(column):
@@ -124,7 +142,7 @@ class RowConverter:
             array = array.fill_null(arrow_array([value], kind)[0])
         if column.auto_increment and not source.auto_increment:
             first, keeps_zero = max(self._first_id, self.highest + 1), not self._run.ctx.settings.zero_generates_id
-            array = pa.array(fill_auto_increment(column, array.to_pylist(), first, keeps_zero=keeps_zero), kind)
+            array = pa.array(_fill_auto_increment(column, array.to_pylist(), first, keeps_zero=keeps_zero), kind)
         return array
 
     def _convert_values(
@@ -152,47 +170,36 @@ class RowConverter:
 
     def _turns_null_to_now(self, column: Column) -> bool:
         """Return True if NULL becomes the current time in the newly NOT NULL `column`, as when MySQL copies rows."""
-        run = self._run
         if column.type.name != "timestamp" or column.name in self._altered.table.key_columns:
             return False
-        return self._altered.requests_copy or would_mysql_copy(
-            self._old, self._altered, strict=run.strict, foreign_key_checks=run.foreign_key_checks
-        )
+        return self._altered.requests_copy or would_mysql_copy(self._run, self._altered)
 
     def _refuse_nulls(self, array: pa.Array, column: Column) -> None:
         """Raise 1138 for the NULLs of a column that becomes NOT NULL. Without strict mode, warn instead."""
         if self._run.strict or column.type.name in GEOMETRY_TYPES:
             raise mysql_error(ER.INVALID_USE_OF_NULL)
         for position in pc.indices_nonzero(array.is_null())[:_MAX_NULL_WARNINGS].to_pylist():
-            self._run.ctx.warn(
-                "Warning",
-                ER.WARN_DATA_TRUNCATED,
-                mysql_error(ER.WARN_DATA_TRUNCATED, column.name, self.rows + position + 1).message,
-            )
+            self._run.warn(ER.WARN_DATA_TRUNCATED, column.name, self.rows + position + 1)
 
     def refuse_implicit_defaults(self) -> None:
         """Raise 1292 if existing rows would get a zero date that sql_mode forbids, and 1138 if they need a geometry."""
-        for column in self._altered.table.columns:
-            is_added = find_origin(column.name, self._old, self._altered) is None and column.generated is None
-            if not is_added or column.nullable or column.default is not None:
+        for source, column in self._altered.pair_columns():
+            if source is not None or column.generated is not None or column.nullable or column.default is not None:
                 continue
             if column.type.name in GEOMETRY_TYPES:
                 raise mysql_error(ER.INVALID_USE_OF_NULL)
             # MySQL fills a new TIMESTAMP with zeros in every mode.
             is_checked = column.type.name in ("date", "datetime") and self._run.strict
-            if (
-                is_checked
-                and isinstance(zero := implicit_default(column), ZeroDate)
-                and not self._run.dates.allow(zero)
-            ):
+            zero = implicit_default(column) if is_checked else None
+            if isinstance(zero, ZeroDate) and not self._run.dates.allow(zero):
                 text = f"Incorrect {column.type.name} value: '{zero}' for column '{column.name}' at row 1"
                 raise MySQLError(ER.TRUNCATED_WRONG_VALUE, "22007", text)
 
     def measure_growth_bytes(self) -> int:
         """Return how much a row can grow through the constants of added columns and the padding of BINARY."""
         growth_bytes = 0
-        for column in self._altered.table.columns:
-            if find_origin(column.name, self._old, self._altered) is not None:
+        for source, column in self._altered.pair_columns():
+            if source is not None:
                 growth_bytes += (column.type.length or 1) if column.type.name == "binary" else 0
             elif column.generated is None and column.name != HIDDEN_KEY:
                 growth_bytes += arrow_array([self.get_added_value(column)], arrow_type(column.type)).nbytes
@@ -219,35 +226,55 @@ class RowConverter:
         now = self._now.replace(microsecond=self._now.microsecond // unit * unit)
         return converter(column, strict=True, zone=self._run.zone)(now, 1, self._run.ctx.warn)
 
-    async def _fill_defaults(self, rows: list[Row]) -> list[Row]:
-        run, new = self._run, self._altered.table
-        generated = {new.columns[at].name.lower() for at in list_generated_positions(new)}
-        for position in list_computed_defaults(self._old, self._altered):
-            column = new.columns[position]
-            if generated & referenced_columns(column.default or ""):
-                rows = await fill_generated(run, new, rows, before=position, rows_before=self.rows)
-            values = await evaluate(run, new, rows, [column.default or "NULL"], [column])
-            rows = await asyncio.to_thread(self._store_defaults, position, values, rows)
-        return rows
-
-    def _store_defaults(self, position: int, values: Sequence[Row], rows: list[Row]) -> list[Row]:
+    def _store_values(self, position: int, values: Sequence[Row], rows: list[Row]) -> None:
+        """Convert the `values` of an expression, and put them into one column of `rows`."""
         run, column = self._run, self._altered.table.columns[position]
-        convert = converter(column, strict=run.strict, zone=run.zone, dates=run.dates)
-        filled = []
-        for number, (row, (value,)) in enumerate(zip(rows, values, strict=True), self.rows + 1):
-            stored = self._replace_null(column) if value is None else convert(value, number, run.ctx.warn)
-            filled.append((*row[:position], stored, *row[position + 1 :]))
-        return filled
+        table_name = "" if column.generated is None else self._altered.table.name
+        convert = converter(column, strict=run.strict, zone=run.zone, table=table_name, dates=run.dates)
+        for at, (row, (value,)) in enumerate(zip(rows, values, strict=True)):
+            stored = self._replace_null(column) if value is None else convert(value, self.rows + at + 1, run.ctx.warn)
+            rows[at] = (*row[:position], stored, *row[position + 1 :])
 
     def _replace_null(self, column: Column) -> StorageValue:
-        """Return the value to store when the default expression of `column` gives NULL. Raises 1048."""
+        """Return the value to store when the expression of `column` gives NULL. Raises 1048."""
         if column.nullable:
             return None
-        error = mysql_error(ER.BAD_NULL_ERROR, column.name)
-        if self._run.strict or column.type.name in GEOMETRY_TYPES:
-            raise error
-        self._run.ctx.warn("Warning", error.errno, error.message)
+        if self._run.strict or column.generated is not None or column.type.name in GEOMETRY_TYPES:
+            raise mysql_error(ER.BAD_NULL_ERROR, column.name)
+        self._run.warn(ER.BAD_NULL_ERROR, column.name)
         return implicit_default(column)
+
+
+def _list_computations(altered: AlteredTable) -> list[tuple[int, str]]:
+    """Return the position and expression of each computed default and generated column, in the order of evaluation.
+
+    VIRTUAL and STORED columns are both physically stored, so reads need no special handling.
+    """
+    table = altered.table
+    generated = {at: unquote_keywords(c.generated) for at, c in enumerate(table.columns) if c.generated is not None}
+    computations = []
+    for position in list_computed_defaults(altered):
+        default = table.columns[position].default or "NULL"
+        if any(table.position.get(name) in generated for name in referenced_columns(default)):
+            computations += [(at, expression) for at, expression in generated.items() if at < position]
+        computations.append((position, default))
+    return [*computations, *generated.items()]
+
+
+def _fill_auto_increment(
+    column: Column, values: Sequence[float | None], first: int, *, keeps_zero: bool
+) -> list[float]:
+    """Return `values` with a number for each NULL or 0, as if they were inserted in order.
+
+    For example, 0, 0, 10, NULL, 5 becomes 1, 2, 10, 11, 5. The caller checks the result for duplicates.
+    """
+    kind, largest = float if column.type.name in ("float", "double") else int, max_auto_increment(column)
+    numbered, counter = [], first
+    for value in values:
+        number = kind(min(counter, largest)) if value is None or (value == 0 and not keeps_zero) else value
+        counter = max(counter, round(number) + 1)
+        numbered.append(number)
+    return numbered
 
 
 def _keeps_values(array: pa.Array, source: Column, column: Column) -> bool:

@@ -24,17 +24,7 @@ from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
-from aurora_mysql.sql.statements.ddl.rows.auto_increment import compute_counter
-from aurora_mysql.sql.statements.ddl.rows.batches import (
-    build_batch,
-    count_rows,
-    query,
-    register,
-    run_on_column_store,
-    to_logged_rows,
-    to_rows,
-)
-from aurora_mysql.sql.statements.ddl.rows.classification import find_origin, list_unproved_indexes, numbers_rows
+from aurora_mysql.sql.statements.ddl.rows.classification import list_unproved_indexes, numbers_rows
 from aurora_mysql.sql.statements.ddl.rows.constraint_validation import (
     refuse_duplicates,
     refuse_orphans,
@@ -42,7 +32,7 @@ from aurora_mysql.sql.statements.ddl.rows.constraint_validation import (
 )
 from aurora_mysql.sql.statements.ddl.rows.conversion import RowConverter
 from aurora_mysql.sql.statements.ddl.rows.duplicate_lookup import prove_unique
-from aurora_mysql.sql.statements.ddl.rows.generated import validate_checks
+from aurora_mysql.sql.statements.ddl.rows.evaluation import validate_checks
 from aurora_mysql.sql.statements.ddl.rows.hidden_table import HiddenTable
 from aurora_mysql.sql.statements.ddl.rows.in_place import alter_in_place, build_relation
 
@@ -62,32 +52,18 @@ class Validation:
 
     stage = "altering table"
 
-    def __init__(
-        self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_redefined: bool = True
-    ) -> None:
-        self._run, self.old, self._altered, self._new = run, old, altered, altered.table
+    def __init__(self, run: DdlRun, altered: AlteredTable, *, is_online: bool, is_redefined: bool = True) -> None:
+        self._run, self.old, self._altered, self._new = run, altered.old, altered, altered.table
         self.is_online, self._is_redefined = is_online, is_redefined
-        self._converter = RowConverter(run, old, altered, renumbers_keys=not is_online)
-        self._checks = select_checks_to_validate(old, altered)
-        self._indexes = list_unproved_indexes(old, altered) if is_redefined else []
-
-    @property
-    def has_work(self) -> bool:
-        return bool(self._checks or self._indexes)
-
-    @property
-    def scans(self) -> bool:
-        """Whether :meth:`add` needs the existing rows."""
-        return bool(self._checks)
-
-    @property
-    def needs_order(self) -> bool:
-        return False
-
-    @property
-    def keeps_keys(self) -> bool:
-        """Whether rows with different old keys are known to have different new keys."""
-        return True
+        self._converter = RowConverter(run, altered, renumbers_keys=not is_online)
+        self._checks = select_checks_to_validate(altered)
+        self._indexes = list_unproved_indexes(altered) if is_redefined else []
+        self.has_work = bool(self._checks or self._indexes)
+        #: Whether :meth:`add` needs the existing rows.
+        self.scans = bool(self._checks)
+        self.needs_order = False
+        #: Whether rows with different old keys are known to have different new keys.
+        self.keeps_keys = True
 
     @property
     def batch_rows(self) -> int:
@@ -104,7 +80,7 @@ class Validation:
         """Process old rows that the snapshot has or a client has written, and return them in the new columns."""
         converted = await self._converter.convert(batch)
         if self._checks:
-            rows = await asyncio.to_thread(to_rows, self._new, converted)
+            rows = await asyncio.to_thread(batches.to_rows, self._new, converted)
             await validate_checks(self._run, self._new, self._checks, rows)
         return converted
 
@@ -124,7 +100,7 @@ class Validation:
         doubtful = [index for index in self._indexes if not await self._prove_unique(index, converted)]
 
         def check(cursor: duckdb.DuckDBPyConnection, relation: str) -> None:
-            with register(cursor, self._new, converted) as among:
+            with batches.register(cursor, self._new, converted) as among:
                 refuse_duplicates(cursor, self._new, doubtful, relation, among)
 
         if doubtful:
@@ -145,7 +121,7 @@ class Validation:
 
     def _find_stored_columns(self, index: Index) -> list[str] | None:
         """Return the columns of :meth:`_get_storage` in which the row store could find the index's duplicates."""
-        names = [column.name for name in index.columns if (column := find_origin(name, self.old, self._altered))]
+        names = [column.name for name in index.columns if (column := self._altered.find_origin(name))]
         is_complete = len(names) == len(index.columns)
         is_same = is_complete and key_collations(self.old, names) == key_collations(self._new, index.columns)
         return names if is_same else None
@@ -157,14 +133,14 @@ class Validation:
     async def _query_rows(self, work: Callable[[duckdb.DuckDBPyConnection, str], None]) -> None:
         """Call `work` with a relation that has all rows in the new columns."""
         await self._run.engine.apply_queue.wait(self._run.engine.visible_lsn, [self._get_storage()])
-        await run_on_column_store(self._run, lambda cursor: work(cursor, self._get_relation()))
+        await batches.run_on_column_store(self._run, lambda cursor: work(cursor, self._get_relation()))
 
     def _get_relation(self) -> str:
-        return build_relation(self.old, self._altered, self._converter.get_added_value)
+        return build_relation(self._altered, self._converter.get_added_value)
 
     def start_warming(self) -> Callable[[], bool]:
         """Have the row store prepare for the new definition. Return a function that says whether it is done."""
-        columns = [[find_origin(name, self.old, self._altered) for name in index.columns] for index in self._indexes]
+        columns = [[self._altered.find_origin(name) for name in index.columns] for index in self._indexes]
         existing = [[column.name for column in one if column] for one in columns if None not in one]
         return self._run.engine.row_store.prepare_indexes(self.old, existing)
 
@@ -181,16 +157,15 @@ class Validation:
         await self._refuse_orphans()
         statements: list[str] = []
         if self._is_redefined:
-            if await count_rows(run, self.old):
+            if await batches.count_rows(run, self.old):
                 self._converter.refuse_implicit_defaults()
-            new, statements = alter_in_place(
-                self.old, self._assign_id(table_id), altered, self._converter.get_added_value
-            )
+            new, statements = alter_in_place(self._assign_id(table_id), altered, self._converter.get_added_value)
         if self._is_redefined or altered.auto_increment is not None:
             counted, highest = new.auto_increment_column or new.column(HIDDEN_KEY), 0
             if counted is not None and not await batches.is_unwritten(run, self.old):
-                ((highest,),) = await query(run, f"SELECT max({quote(counted.name)}) FROM {self._get_relation()}")
-            new = self._set_counter(new, round(highest or 0))
+                sql = f"SELECT max({quote(counted.name)}) FROM {self._get_relation()}"
+                ((highest,),) = await batches.query(run, sql)
+            new = replace(new, auto_increment=self._converter.compute_counter(round(highest or 0)))
         return Outcome(new, statements)
 
     async def _refuse_orphans(self) -> None:
@@ -201,10 +176,6 @@ class Validation:
 
     def _assign_id(self, table_id: int) -> Table:
         return replace(self._new.with_new_storage(table_id), create_time_us=time.time_ns() // 1000)
-
-    def _set_counter(self, new: Table, highest: int) -> Table:
-        counter = self._run.engine.auto_increment.peek(self.old)
-        return replace(new, auto_increment=compute_counter(self.old, self._altered, counter, highest))
 
     async def close(self) -> None:
         """Discard the copy or the prepared indexes if the statement has failed."""
@@ -217,30 +188,18 @@ class Rebuild(Validation):
 
     stage = "copy to tmp table"
 
-    def __init__(self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_forced: bool) -> None:
-        super().__init__(run, old, altered, is_online=is_online)
+    def __init__(self, run: DdlRun, altered: AlteredTable, *, is_online: bool, is_forced: bool) -> None:
+        super().__init__(run, altered, is_online=is_online)
+        self.has_work = True
+        self.scans = True
+        self.needs_order = numbers_rows(altered) or (not is_online and HIDDEN_KEY in self._new.position)
+        self.keeps_keys = self._new.key_index not in self._indexes
         self._is_forced = is_forced
         self._hidden = HiddenTable(run)
-        self._only_batch = build_batch(self._new, ())
+        self._only_batch = batches.build_batch(self._new, ())
         self._were_keys_free = False
         #: Set once added rows may replace others.
         self._replaces = False
-
-    @property
-    def has_work(self) -> bool:
-        return True
-
-    @property
-    def scans(self) -> bool:
-        return True
-
-    @property
-    def needs_order(self) -> bool:
-        return numbers_rows(self.old, self._altered) or (not self.is_online and HIDDEN_KEY in self._new.position)
-
-    @property
-    def keeps_keys(self) -> bool:
-        return self._new.key_index not in self._indexes
 
     async def begin(self, row_count: int = 0) -> None:
         has_several_batches = row_count > min(self.batch_rows, batches.count_batch_rows(self._run, self.old))
@@ -274,12 +233,12 @@ class Rebuild(Validation):
         await self._hidden.wait_for_row_store()
 
     async def _insert(self, batch: pa.Table) -> None:
-        rows = await asyncio.to_thread(to_logged_rows, self._new, batch)
+        rows = await asyncio.to_thread(batches.to_logged_rows, self._new, batch)
         await self._hidden.write(inserts=rows, replaces=self._replaces)
 
     def select_removed(self, change: NetRows) -> list[Row]:
         # Replacing a row leaves its unchanged index entries alone. A deletion and an insertion rewrite them twice.
-        origins = [find_origin(name, self.old, self._altered) for name in self._new.key_columns]
+        origins = [self._altered.find_origin(name) for name in self._new.key_columns]
         self._replaces = self.keeps_keys and all(one and one.name in self.old.key_columns for one in origins)
         if not self._replaces:
             return change.old_rows
@@ -296,7 +255,7 @@ class Rebuild(Validation):
         stored, key = self._run.engine.row_store.table(self.old.id), set(self.old.key_columns)
 
         def has_distinct_key(index: Index) -> bool:
-            origins = [find_origin(part.column, self.old, self._altered) for part in index.parts if part.length is None]
+            origins = [self._altered.find_origin(part.column) for part in index.parts if part.length is None]
             return stored is not None and stored.is_loaded and key <= {column.name for column in origins if column}
 
         unique = [index for index in self._new.indexes if index.declared_unique]
@@ -304,13 +263,13 @@ class Rebuild(Validation):
 
     async def _query_rows(self, work: Callable[[duckdb.DuckDBPyConnection, str], None]) -> None:
         def query_batch(cursor: duckdb.DuckDBPyConnection) -> None:
-            with register(cursor, self._new, self._only_batch) as relation:
+            with batches.register(cursor, self._new, self._only_batch) as relation:
                 work(cursor, relation)
 
         if self._hidden.table is not None:
             await super()._query_rows(work)
         elif self._only_batch.num_rows:
-            await run_on_column_store(self._run, query_batch)
+            await batches.run_on_column_store(self._run, query_batch)
 
     def _get_storage(self) -> Table:
         assert self._hidden.table is not None
@@ -327,14 +286,13 @@ class Rebuild(Validation):
 
     async def finish(self, table_id: int) -> Outcome:
         await self._refuse_orphans()
-        new, drops = (
-            self._set_counter(self._assign_id(table_id), self._converter.highest),
-            drop_table_statements([self.old]),
-        )
+        counter = self._converter.compute_counter(self._converter.highest)
+        new = replace(self._assign_id(table_id), auto_increment=counter)
+        drops = drop_table_statements([self.old])
         if self._hidden.table is not None:
             new, statements = self._hidden.attach_rows(new)
             return Outcome(new, [*statements, *drops], hidden=self._hidden.table)
-        rows = await asyncio.to_thread(to_logged_rows, new, self._only_batch)
+        rows = await asyncio.to_thread(batches.to_logged_rows, new, self._only_batch)
         return Outcome(new, [*create_table_statements(new), *drops], insertion(new, rows))
 
     async def close(self) -> None:

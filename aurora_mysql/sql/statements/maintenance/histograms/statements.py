@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun
+from aurora_mysql.sql.statements.ddl.table_builder import find_repeated_name
 from aurora_mysql.sql.statements.maintenance.histograms.buckets import MAX_BUCKETS, compute_histogram, find_data_type
 from aurora_mysql.sql.statements.maintenance.histograms.validation import HistogramError, validate_histogram
 
@@ -68,11 +69,8 @@ def _parse_request(cur: TokenCursor) -> _Request:
     cur.expect_end()
     if not 1 <= request.bucket_count <= MAX_BUCKETS:
         raise mysql_error(ER.DATA_OUT_OF_RANGE, "Number of buckets", "ANALYZE TABLE")
-    seen = set()
-    for name in request.columns:
-        if name.lower() in seen:
-            raise mysql_error(ER.DUP_FIELDNAME, name)
-        seen.add(name.lower())
+    if (name := find_repeated_name(request.columns)) is not None:
+        raise mysql_error(ER.DUP_FIELDNAME, name)
     return request
 
 
@@ -83,10 +81,9 @@ def _find_errors(run: DdlRun, key: tuple[str, str], request: _Request) -> list[s
     if run.catalog.table(*key) is None:
         if request.drops:
             return [_NOT_FOUND.format(name) for name in sorted(request.columns)]
-        is_view = key in run.catalog.views
-        return [
-            "Cannot create histogram statistics for a view." if is_view else mysql_error(ER.NO_SUCH_TABLE, *key).message
-        ]
+        if key in run.catalog.views:
+            return ["Cannot create histogram statistics for a view."]
+        return [mysql_error(ER.NO_SUCH_TABLE, *key).message]
     if run.ctx.table_locks and key not in run.ctx.table_locks:
         return [mysql_error(ER.TABLE_NOT_LOCKED, key[1]).message]
     if request.data is not None and len(request.columns) > 1:

@@ -1,8 +1,4 @@
-"""Compute generated columns and validate constraints for a table's existing rows during ALTER TABLE.
-
-VIRTUAL and STORED columns are both physically stored, so reads need no special handling; they differ only in the
-catalog.
-"""
+"""Evaluate generated columns, defaults and constraints for a table's existing rows during ALTER TABLE."""
 
 from __future__ import annotations
 
@@ -11,7 +7,6 @@ import dataclasses
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Catalog, Check, Column, ColumnType, Index, IndexPart, Table
-from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import ER, mysql_error
@@ -22,7 +17,6 @@ from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.parse.ddl.stored_expressions import unquote_keywords
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -30,11 +24,6 @@ from aurora_mysql.sql.statements.ddl.populate import open_scratch_table
 from aurora_mysql.sql.type_rules.truth import is_true
 
 _ROW_NUMBER = "#n"
-
-
-def list_generated_positions(table: Table) -> list[int]:
-    """Return the positions of the generated columns, in evaluation order."""
-    return [position for position, column in enumerate(table.columns) if column.generated is not None]
 
 
 def _add_row_number(table: Table) -> Table:
@@ -70,62 +59,23 @@ async def evaluate(
 
 async def run_compiled(run: DdlRun, query: CompiledQuery) -> Sequence[Row]:
     """Run a query in DuckDB on the latest committed state."""
-    transaction = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
-    try:
+    async with run.open_transaction() as transaction:
         values = bind_sources(query.sources, run.ctx, None, [])
-        result = await run_query(transaction, query.sql, values, tables=query.tables)
-    finally:
-        await transaction.rollback()
-    return result.rows
+        return (await run_query(transaction, query.sql, values, tables=query.tables)).rows
 
 
 def _replace_booleans(rows: Sequence[Row]) -> list[tuple[Value, ...]]:
     return [tuple(int(v) if isinstance(v, bool) else v for v in row) for row in rows]
 
 
-async def fill_generated(
-    run: DdlRun, table: Table, rows: Sequence[Row], *, rows_before: int, before: int | None = None
-) -> list[Row]:
-    """Return `rows` with the generated columns computed: all of them, or those `before` a position.
-
-    `rows_before` is added to the row numbers in messages.
-
-    Raises:
-        MySQLError: 1048 and conversion errors.
-    """
-    filled = list(rows)
-    for position in list_generated_positions(table):
-        if before is not None and position >= before:
-            break
-        column = table.columns[position]
-        assert column.generated is not None, "only generated columns are asked for"
-        values = await evaluate(run, table, filled, [unquote_keywords(column.generated)], [column])
-        await asyncio.to_thread(_store_values, run, table, position, values, filled, rows_before)
-    return filled
-
-
-def _store_values(
-    run: DdlRun, table: Table, position: int, values: Sequence[Row], rows: list[Row], rows_before: int
-) -> None:
-    """Convert `values`, and put them into one column of `rows`."""
-    column = table.columns[position]
-    convert = converter(column, strict=run.strict, zone=run.ctx.settings.tzinfo, table=table.name, dates=run.dates)
-    for at, (row, (value,)) in enumerate(zip(rows, values, strict=True)):
-        if value is None and not column.nullable:
-            raise mysql_error(ER.BAD_NULL_ERROR, column.name)
-        stored = None if value is None else convert(value, rows_before + at + 1, run.ctx.warn)
-        rows[at] = (*row[:position], stored, *row[position + 1 :])
-
-
 async def validate_checks(run: DdlRun, table: Table, checks: Sequence[Check], rows: Sequence[Row]) -> None:
     """Raise 3819 if a row violates one of `checks`."""
-    enforced = [check for check in checks if check.enforced]
-    if not enforced or not rows:
+    if not checks or not rows:
         return
     time_slice = TimeSlice(run.ctx)
-    for row in await evaluate(run, table, rows, [f"({check.expression})" for check in enforced]):
+    for row in await evaluate(run, table, rows, [f"({check.expression})" for check in checks]):
         if time_slice.is_over():
             await time_slice.yield_now()
-        for check, value in zip(enforced, row, strict=True):
+        for check, value in zip(checks, row, strict=True):
             if value is not None and not is_true(value):
                 raise mysql_error(ER.CHECK_CONSTRAINT_VIOLATED, check.name)
