@@ -57,11 +57,10 @@ _LockEntry: TypeAlias = tuple[_Row, int, int, str, float | None]
 _LockCounts: TypeAlias = tuple[int, int, int, int]
 _LockStatistics: TypeAlias = tuple[int, int, int, int, float, float]
 _WriteCounts: TypeAlias = tuple[int, int, int, int, int, int, int, int]
-_Folded: TypeAlias = tuple[
-    bytes, str, list[object], list[object], list[list[int]], tuple[int, int, int] | None, bool, bool
-]
+_Runs: TypeAlias = list[tuple[list[int], int, int]]
+_Folded: TypeAlias = tuple[bytes, str, list[object], list[object], _Runs, tuple[int, int, int] | None, bool, bool]
 _LongStatement: TypeAlias = tuple[
-    str, _Row, _Row, list[list[int]], list[bytes], set[int], set[int], int, tuple[TextRows, tuple[int, int, int]] | None
+    str, _Row, _Row, _Runs, list[bytes], set[int], set[int], int, tuple[TextRows, tuple[int, int, int]] | None
 ]
 _Effects: TypeAlias = tuple[int, int, int | None, int | None, Lsn, object, int]
 _PostgresqlState: TypeAlias = tuple[bool, int | None, bool, bool, object, list[tuple[int, int]]]
@@ -754,14 +753,13 @@ class StatementCache:
         """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
 
-def find_long_runs(sql: bytes, min_units: int) -> list[tuple[int, int, int, bytes | None]]:
-    """Return each run's start and end in characters, its number of units, and the encoded literals of an IN list.
+def fold_long_statement(
+    sql: bytes, values: _Row | None, max_byte: int, long_units: int, is_only_long: bool
+) -> _LongStatement | None:
+    """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`.
 
-    The literals are None if the forms of the items differ, and empty for other runs.
+    `Limits` in `folding/mod.rs` explains the last two arguments.
     """
-
-def fold_long_statement(sql: bytes, values: _Row | None, max_byte: int) -> _LongStatement | None:
-    """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`."""
 
 def unpack_units(packed: bytes) -> _Row:
     """Return the values of all rows of an item of `LongStatement.packed`."""

@@ -143,6 +143,10 @@ class Template(NamedTuple):
     max_folded_byte: int | None = None
 
 
+#: The indexes of the literals at which a run's units start and end in the sample, and its numbers of forms and units.
+Run = tuple[list[int], int, int]
+
+
 class Folded(NamedTuple):
     """A statement with one row, item or branch of each form. `folding/mod.rs` explains the fields."""
 
@@ -150,7 +154,7 @@ class Folded(NamedTuple):
     sample: str
     bound: list[object]
     literals: list[object]
-    runs: list[list[int]]
+    runs: list[Run]
     #: The numbers of rows, literals and columns in the sample of a VALUES list.
     values: tuple[int, int, int] | None
     has_unusual_spelling: bool
@@ -164,7 +168,7 @@ class LongStatement(NamedTuple):
     sample: str
     bound: _Row
     literals: _Row
-    runs: list[list[int]]
+    runs: list[Run]
     packed: list[bytes]
     #: The sample's literals for which some unit has another value, and one of another size.
     varying: set[int]

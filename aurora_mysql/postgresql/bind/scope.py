@@ -69,7 +69,7 @@ class Binding:
     ) -> RowProgram:
         """Return the program of a query. Raises NeedsDuckDB."""
         count = self.first_input + input_count
-        return compile_query(query, self.planner, count, self.row_context, locks=locks, has_packed_lists=True)
+        return compile_query(query, self.planner, count, self.row_context, locks=locks)
 
 
 @dataclass(frozen=True, eq=False)

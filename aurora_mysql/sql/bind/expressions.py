@@ -17,7 +17,6 @@ from aurora_mysql.sql.bind.operations import like, predicates, variables  # noqa
 from aurora_mysql.sql.bind.operations.aggregates import bind_aggregate
 from aurora_mysql.sql.bind.operations.casts import bind_column_coercion
 from aurora_mysql.sql.bind.operations.into_targets import bind_target_read
-from aurora_mysql.sql.bind.operations.long_lists import bind_list_call, has_list
 from aurora_mysql.sql.bind.operations.operators import bind_arithmetic
 from aurora_mysql.sql.bind.operations.stored_functions import bind_stored_call
 from aurora_mysql.sql.bind.operations.subqueries import bind_exists
@@ -155,8 +154,6 @@ def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     if name == "exists" and len(node.expressions) == 1:
         # The parser takes EXISTS for a call when a set operation begins with a parenthesis.
         return bind_exists(binder, node.expressions[0], scope)
-    if has_list(binder.context, node):
-        return bind_list_call(binder, node, scope)
     if is_nested_call(binder.context, node):
         return bind_nested_call(binder, node, scope)
     return (

@@ -17,7 +17,6 @@ from aurora_mysql.sql.bind.clauses.shown_items import select_shown_texts
 from aurora_mysql.sql.bind.columns import bind_stored_column
 from aurora_mysql.sql.bind.named_windows import define_windows
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS, bind_instants
-from aurora_mysql.sql.bind.operations.long_lists import has_list
 from aurora_mysql.sql.bind.output import COMPARED, COUNTED_LIMITS, MERGED, NAMELESS, bind_item, describe_item
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.scope import Grouping, Scope
@@ -154,7 +153,7 @@ def _record_use(queries: QueryBinder, node: exp.Select, parent: Scope | None, se
     """Record how the rest of the statement uses the query."""
     select.is_top, select.is_independent = node is queries.top, parent is None
     select.is_consumed, select.is_compared = queries.consumers > 0, bool(COMPARED.get(node))
-    select.is_single_row = not (select.sources or any(has_list(queries.context, item) for item in node.expressions))
+    select.is_single_row = not select.sources
     if parent is not None and NAMELESS.is_on(node) and _calls_random(node):
         select.outer_row = _list_row_identity(parent)
 

@@ -160,8 +160,7 @@ def _read_literal(
 ) -> Sequence[Value]:
     if repetition is not None and isinstance(params, PackedParams):
         return repetition.list_values(index, params)
-    value = params[index]
-    return value if isinstance(value, tuple) else (value,)
+    return (params[index],)
 
 
 def _build_filter(use: SystemTableUse, ctx: SessionContext, params: Sequence[Value] | None) -> ObjectFilter:

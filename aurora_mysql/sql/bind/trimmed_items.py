@@ -12,8 +12,7 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, Unsupported
 from aurora_mysql.sql.bound_tree.groups import BoundWindow, GroupConcat, GroupKey
-from aurora_mysql.sql.bound_tree.operators import BoundCase, BoundCast, IntegerRangeCheck, MixedIn
-from aurora_mysql.sql.bound_tree.predicates import LongInList
+from aurora_mysql.sql.bound_tree.operators import BoundCase, BoundCast, IntegerRangeCheck
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
@@ -42,8 +41,6 @@ class ItemTrimmer:
         return item, nullable
 
     def _trim(self, e: Expr) -> tuple[TrimmedItem, bool]:
-        if isinstance(e, LongInList):
-            return self._trim(e.expansion)
         if e.operation in ("", "outer_item") or isinstance(e, Unsupported):
             return self._trim(e.args[0])
         self._remaining -= 1
@@ -75,8 +72,6 @@ class ItemTrimmer:
         if len(operands) > self._remaining:
             return TrimmedItem(name, t, rules=rules) if t.kind == "bool" else TrimmedItem("unknown", t), True
         args, nullables = zip(*map(self.trim, operands), strict=True) if operands else ((), ())
-        if isinstance(e, MixedIn):
-            return TrimmedItem(name, t), e.has_null or nullables[0] or args[0].type.temporal
         item = TrimmedItem(name, t, args, rules=rules)
         if isinstance(e, BoundCast):
             item.chars = e.length

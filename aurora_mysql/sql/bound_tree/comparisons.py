@@ -146,7 +146,14 @@ def _read_number_literal(e: Expr, other: SqlType) -> Expr:
     convert: Callable[[Value], Value] = literal_number
     if other.kind == "decimal":
         convert = partial(literal_decimal, whole_digits=other.precision - other.scale, scale=other.scale)
-    return LiteralConversion(_PARSED_NUMBER, (e,), convert=convert, warning_for=number_warning, other_kind=other.kind)
+    return LiteralConversion(
+        _PARSED_NUMBER,
+        (e,),
+        convert=convert,
+        warning_for=number_warning,
+        other_kind=other.kind,
+        other_scale=other.scale,
+    )
 
 
 def _compare_json(operator: ComparisonOperator, *sides: Expr) -> BinaryTest:

@@ -68,6 +68,7 @@ class LiteralConversion(Expr):
     #: Returns the text of the literal's warning, or ''.
     warning_for: Callable[[Value], str] = field(compare=False)
     other_kind: str
+    other_scale: int = 0
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

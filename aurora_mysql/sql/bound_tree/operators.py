@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Literal
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.parse.samples import Repetition
@@ -52,58 +52,14 @@ class IntegerRangeCheck(Expr):
     is_unsigned: bool
 
 
-class ListParameter(NamedTuple):
-    """A parameter whose value is a long list of integers or of strings."""
-
-    param_index: int
-    type: SqlType
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class ListValues(Expr):
-    """A select item that gives one row for each value of a list."""
-
-    source: ListParameter
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class ListIn(Expr):
-    """IN with one list for each argument."""
-
-    lists: Sequence[ListParameter]
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class ShortListIn(Expr):
-    """IN with one list that is short enough for DuckDB to plan it like a list of constants."""
-
-    source: ListParameter
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class ListCase(Expr):
-    """CASE with lists of keys and results. The arguments are the subject and the default."""
-
-    keys: ListParameter
-    results: ListParameter
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class MixedIn(Expr):
-    """IN with constants of several types. `groups` has their texts, by the way in which they are compared."""
-
-    groups: dict[str, list[str]] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
-    has_null: bool = False
-
-
 @dataclass(slots=True, eq=False, kw_only=True)
 class RepeatedCall(Expr):
-    """Computes `level` once for each item of `lists`. Its `accumulator` is first the argument, and then its result."""
+    """Computes `level` once for each of the nested levels. Its `accumulator` is first the argument, then its result."""
 
     level: Expr
     accumulator: Expr
-    lists: Sequence[ListParameter]
+    #: The type of each parameter that has a value for every level, by its index.
+    lists: Mapping[int, SqlType]
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

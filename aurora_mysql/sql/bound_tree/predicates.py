@@ -74,19 +74,12 @@ class TruthTest(Expr):
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class InList(Expr):
-    """Tests whether the first argument equals one of the others, or one of the list in the parameter `list_index`."""
+    """Tests whether the first argument equals one of the others, or an item of the array parameter `list_index`."""
 
     collation: str | None = None
     list_index: int | None = None
     #: Set if the items are the forms of any number of units.
     repetition: Repetition | None = None
-
-
-@dataclass(slots=True, eq=False, kw_only=True)
-class LongInList(InList):
-    """The search of a list parameter. DuckDB computes `expansion`, which depends on the types of the list's values."""
-
-    expansion: Expr
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

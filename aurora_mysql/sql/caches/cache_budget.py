@@ -44,12 +44,13 @@ class CachedPlan:
     #: (user, host, active roles, catalog version) combinations that have passed the privilege check.
     allowed_for: set[tuple[str, str, tuple[tuple[str, str], ...], int]] = field(default_factory=set)
     headings: ColumnNameTemplates = field(default_factory=dict)
-    #: See :class:`aurora_mysql.sql.context.plan.PlanContext` for these five.
+    #: See :class:`aurora_mysql.sql.context.plan.PlanContext` for these four.
     spelling: Spelling | None = None
     pinned_params: frozenset[int] = frozenset()
     sized_params: frozenset[int] = frozenset()
     numeric_placeholders: frozenset[int] = frozenset()
-    listable_params: frozenset[int] = frozenset()
+    #: The `repeated_params` of a sample, without the `unread_params`.
+    looped_params: frozenset[int] = frozenset()
     size_bytes: int = 0
     #: The plan reads a whole table or index. Only `log_queries_not_using_indexes` makes planners find that out.
     scans_table: bool = False

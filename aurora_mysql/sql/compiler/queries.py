@@ -28,6 +28,7 @@ from aurora_mysql.sql.compiler.compiled_query import CompiledCall, CompiledQuery
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.row_calls import SessionRowCall
+from aurora_mysql.sql.lower.duckdb.parameters import MISSING_UNITS
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
@@ -191,13 +192,17 @@ def _lower_or_defer(
     deferred = DeferredQuery(
         query, queries.planner, context.settings, plan_ctx.services, context.has_set_operation, size_bytes
     )
-    if program is not None and size_bytes <= _MAX_DEFERRED_BYTES and not any(map(_is_long, plan_ctx.params)):
+    has_long = any(map(_is_long, plan_ctx.params)) or any(one.is_long for one in plan_ctx.repeated_params.values())
+    if program is not None and size_bytes <= _MAX_DEFERRED_BYTES and not has_long:
         return deferred
-    return deferred.lower(optimistic=optimistic)
+    lowered = deferred.lower(optimistic=optimistic)
+    if MISSING_UNITS in lowered.sources:
+        plan_ctx.unread_params.update(plan_ctx.repeated_params)
+    return lowered
 
 
 def _is_long(literal: Value) -> bool:
-    """Return True for a long string, and for the tuple that stands for a long list."""
+    """Return True for a long string, and for the literals of nested calls."""
     return isinstance(literal, tuple) or (isinstance(literal, str | bytes) and len(literal) > MAX_KEPT_CHARS)
 
 

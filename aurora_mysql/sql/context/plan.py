@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.tracked_catalog import track_lookups
 from aurora_mysql.sql.parse.ast_cleanup import break_cycles, find_partial_trees
 from aurora_mysql.sql.parse.column_names import ColumnNameTemplate, Spelling
 from aurora_mysql.sql.parse.meta_keys import PARAM
+from aurora_mysql.sql.parse.samples import Repetition, list_repeated_params
 from aurora_mysql.sql.parse.trees import Node, list_nodes
 from aurora_mysql.sql.result import Result, ResultColumn, Value
 
@@ -55,7 +56,8 @@ class PlanContext:
         sized_params: indexes of literals for which the plan depends on `measure_literal`, but not on the value.
         placeholders: the number of the ``?`` that a `BoundText` has replaced, by the index of that parameter.
         numeric_placeholders: the numbers of those whose context is numeric.
-        listable_params: indexes of the last values of the IN lists that a list parameter may replace.
+        repeated_params: the repetition of each literal of a sample that has been bound for all units, by its index.
+        unread_params: the indexes of those whose units some query's SQL for DuckDB can't read.
         needs: the required privileges. Nested contexts share them; those of a run-time context are not checked.
         plan_bytes: the size of a cacheable plan.
         temporaries: objects whose cycles are broken after planning; see :meth:`planning`.
@@ -77,7 +79,8 @@ class PlanContext:
     sized_params: set[int] = field(default_factory=set)
     placeholders: Mapping[int, int] = field(default_factory=dict, kw_only=True)
     numeric_placeholders: set[int] = field(default_factory=set, kw_only=True)
-    listable_params: set[int] = field(default_factory=set, kw_only=True)
+    repeated_params: dict[int, Repetition] = field(default_factory=dict, kw_only=True)
+    unread_params: set[int] = field(default_factory=set, kw_only=True)
     needs: RequiredPrivileges = field(kw_only=True)
     headings: dict[int, ColumnNameTemplate] = field(default_factory=dict)
     spelling: Spelling | None = field(default=None, kw_only=True)
@@ -154,6 +157,10 @@ class PlanContext:
             index = PARAM.get(child)
             if index is not None:
                 self.pinned_params.add(index)
+
+    def pin_units(self, node: Node) -> None:
+        """Keep a sample's plan from serving other units, because an execution plans `node` without them."""
+        self.pinned_params.update(list_repeated_params(node))
 
     def mark_inlined(self, index: int) -> None:
         """Record that a literal's value affects the generated SQL text, but not the result columns or their types."""

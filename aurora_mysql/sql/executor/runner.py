@@ -23,7 +23,7 @@ from aurora_mysql.sql.context.wide_decimals import forcing_wide_decimals
 from aurora_mysql.sql.executor import sql_prepare
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
-from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
+from aurora_mysql.sql.parse.column_names import format_literals, list_planned_texts, name_result_columns
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -114,6 +114,8 @@ class Runner:
                 return await self._attempt(ctx, request)
             except StalePlanError:
                 del ctx.warnings[warning_count:]
+                ctx.user_variables.clear()
+                ctx.user_variables.update(user_variables)
                 request = _drop_cached_plan(request)
             except (MySQLError, duckdb.Error) as error:
                 if not _needs_wide_decimals(ctx, error):
@@ -157,7 +159,7 @@ class Runner:
             learn_text(self._text_cache, self._services, request.text, statement, cached, params, warnings)
         if not cached.headings:
             return result
-        name = partial(name_result_columns, result, cached.headings, params, literal_texts(statement))
+        name = partial(name_result_columns, result, cached.headings, params, list_planned_texts(statement, params))
         return await asyncio.to_thread(name) if len(cached.headings) > _WIDE_RESULT_THRESHOLD else name()
 
     def _check_access(self, ctx: SessionContext, request: Request, cached: CachedPlan) -> None:

@@ -146,7 +146,7 @@ class FoldedStatements:
     ) -> None:
         planning, is_binary = self._planning, command.execution is not None
         catalog, environment = planning.catalog, planning.environment(ctx)
-        statement.sample = sample = Sample(*folded.values or (0, 0, 0), tuple(map(Repetition.from_starts, folded.runs)))
+        statement.sample = sample = Sample(*folded.values or (0, 0, 0), tuple(map(Repetition.from_run, folded.runs)))
         cached, params = await planning.plan_any(ctx, statement)
         require(planning.catalog is catalog and planning.environment(ctx) == environment, PythonReason.WARM_UP)
         require(cached.plan.cacheable and cached.follows_text, PythonReason.NOT_CACHED)

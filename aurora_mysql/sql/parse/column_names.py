@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 
 from aurora_mysql.sql.parse.fingerprint import list_param_tokens
+from aurora_mysql.sql.parse.samples import PackedParams
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import EncodedResult, Result, ResultColumn, ResultSet, Value
 
@@ -98,6 +99,11 @@ def literal_texts(statement: Statement) -> list[str]:
     """Return the source text of each literal in a statement, or ``?`` for a bound parameter."""
     placeholders = statement.bound_positions
     return ["?" if index in placeholders else statement.tokens[index] for index in list_param_tokens(statement)]
+
+
+def list_planned_texts(statement: Statement, params: Sequence[Value]) -> Sequence[str]:
+    """Return the source text of each of a plan's `params`, which may be those of the statement's sample."""
+    return params.texts if isinstance(params, PackedParams) else literal_texts(statement)
 
 
 def format_literals(values: Sequence[Value]) -> list[str]:

@@ -20,9 +20,7 @@ from aurora_mysql.sql.parse.rewrites.lifted_values import (
     lift_values,
     read_negative,
 )
-from aurora_mysql.sql.parse.rewrites.list_parameters import collapse_lists, may_have_lists
 from aurora_mysql.sql.parse.samples import Sample
-from aurora_mysql.sql.parse.tokens.rewriter import Literals
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, join_with_hints
 from aurora_mysql.sql.result import Value
@@ -156,29 +154,20 @@ def parameterize(statement: Statement) -> Fingerprint:
     return _extract_literals(statement)
 
 
-def _rewrite_values(statement: Statement) -> tuple[list[str], Literals]:
-    """Return the tokens and the literals with long lists collapsed or, if there are none, with values lifted."""
-    if statement.sample is None and may_have_lists(statement):
-        tokens, literals = collapse_lists(statement, _find_row_clauses(statement))
-        if len(tokens) != len(statement.tokens) or any(kind[0] == "*" for kind, _ in literals.values()):
-            return tokens, literals
-    lifted = lift_values(statement)
-    return list(lifted.tokens), lifted.literals
-
-
 def list_param_tokens(statement: Statement) -> list[int]:
-    """Return the index of the token behind each parameter of a query's fingerprint, unless that has list parameters."""
+    """Return the index of the token behind each parameter of a query's fingerprint."""
     lifted = find_lifted_values(statement)
     return sorted([*statement.literals, *(last for _, last, _ in lifted)])
 
 
 def _extract_literals(statement: Statement) -> Fingerprint:
-    tokens, literals = _rewrite_values(statement)
+    lifted = lift_values(statement)
+    tokens = list(lifted.tokens)
     params: list[Value] = []
     kinds: list[str] = []
     positions: list[int] = []
     placeholders, hex_params = dict[int, int](), dict[int, str]()
-    for index, (kind, value) in literals.items():
+    for index, (kind, value) in lifted.literals.items():
         if kind == "p":
             kind, value = "s", ""
         elif kind in HEX_KINDS:
@@ -203,23 +192,6 @@ def _make_key(statement: Statement, tokens: list[str]) -> str:
     if "'" in key and (bound := [at for at, token in enumerate(tokens) if isinstance(token, BoundBytes)]):
         key += f" {bound}"  # They must not share the plan of a hexadecimal literal.
     return key
-
-
-def _find_row_clauses(statement: Statement) -> int | None:
-    """Return the index of an INSERT's VALUES or ON DUPLICATE KEY clause.
-
-    From there on, expressions are evaluated row by row and cannot use list parameters.
-    """
-    if statement.type != "INSERT":
-        return None
-    depth = 0
-    for index, token in enumerate(statement.tokens):
-        depth += (token == "(") - (token == ")")
-        if not depth and index > 2 and len(token) <= len("VALUES"):
-            is_values = token.upper() in ("VALUES", "VALUE") and statement.tokens[index + 1 : index + 2] == ["("]
-            if is_values or _is_on_duplicate(statement.tokens, index):
-                return index
-    return None
 
 
 def _binary_literal_at(statement: Statement, index: int) -> tuple[bytes, int] | None:

@@ -27,8 +27,7 @@ _HEAD = re.compile(r"\s*(?:INSERT|REPLACE)\s(?:`[^`]*`|[^`'\"\\#?;/-])*?\bVALUES
 #: Matches after the last row: at the statement's end, or at ON DUPLICATE KEY UPDATE.
 _TAIL = re.compile(rb"[\s;]*\Z|\s*(?:AS\s[^;]*?)?ON\s+DUPLICATE\s+KEY\s+UPDATE\s", re.IGNORECASE)
 #: The other kinds are placeholders, and variables of stored programs.
-_CONSTANT_KINDS = frozenset("siIdDf")
-#: Spells the operators so that PIPES_AS_CONCAT reads them back.
+CONSTANT_KINDS = frozenset("siIdDf")
 _OPERATORS = {CONCATENATION: "||", "||": "OR"}
 
 
@@ -61,14 +60,19 @@ def _find_several_rows(statement: Statement) -> int | None:
     return first.start if first and statement.tokens[first.stop : first.stop + 1] == [","] else None
 
 
+def spell_operators(tokens: list[str]) -> list[str]:
+    """Return the tokens with their operators as PIPES_AS_CONCAT reads them back."""
+    return [_OPERATORS.get(token, token) if len(token) == 2 else token for token in tokens]
+
+
 def try_read_token_rows(statement: Statement) -> Statement | None:
     """Do what `try_read_rows` does for an INSERT of several rows that is already tokenized, such as a prepared one."""
     if (start := _find_several_rows(statement)) is None:
         return None
-    texts = [_OPERATORS.get(token, token) if len(token) == 2 else token for token in statement.tokens]
+    texts = spell_operators(statement.tokens)
     texts = [f"_binary {text}" if isinstance(text, BoundBytes) else text for text in texts]
     for at, (kind, value) in statement.literals.items():
-        if kind not in _CONSTANT_KINDS:
+        if kind not in CONSTANT_KINDS:
             return None
         texts[at] = to_literal(value)[2]  # the same in any sql_mode
     body = encode_in_slices(" ".join(texts[start:]), "surrogatepass")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import hashlib
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import TypeAlias
@@ -17,11 +16,9 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
 from aurora_mysql.sql.parse.grammar.statements import build_tree, make_cursor, raise_syntax_error
 from aurora_mysql.sql.parse.joins import apply_join_precedence
-from aurora_mysql.sql.parse.meta_keys import IGNORES, INTO_NAMES, PARAM, REPLACES, ROW_ALIAS, ROW_COLUMNS, MetaKey
+from aurora_mysql.sql.parse.meta_keys import IGNORES, INTO_NAMES, PARAM, REPLACES, ROW_ALIAS, ROW_COLUMNS
 from aurora_mysql.sql.parse.quoted_keywords import try_parse_stored
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
-from aurora_mysql.sql.parse.rewrites.list_parameters import ANY_OF, CASE_OF_LIST, EACH
-from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 from aurora_mysql.sql.parse.samples import mark_sample
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import MAX_TOKENS, double_text, split, too_many_tokens
@@ -30,18 +27,8 @@ from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER, try_decode
 from aurora_mysql.sql.result import Value
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
-_DIGEST_BATCH = 10_000
-
-#: The meta key of an ``IN`` whose values are one list parameter. It holds the parameter's index.
-LIST_PARAM = MetaKey[int]("listed")
-#: The meta key of an ``IN`` whose rows are one row of list parameters.
-ROW_LIST_PARAMS = MetaKey[bool]("listed_rows")
-#: The suffix of the kind of a short list parameter, and the meta key that marks its literal.
-SHORT_LIST = "short"
-IS_SHORT_LIST = MetaKey[bool]("is_short_list")
-
-#: The argument that holds a list parameter's digest. Without it, lists with the same first value would compare equal.
-_LIST_DIGEST = "all_values"
+#: The argument that holds a nested call's values for all levels. Without it, only the first would be compared.
+_LEVEL_VALUES = "all_values"
 
 
 def parse_one_mysql(text: str, *, with_offsets: bool = False) -> exp.Expression:
@@ -50,7 +37,7 @@ def parse_one_mysql(text: str, *, with_offsets: bool = False) -> exp.Expression:
     `with_offsets` gives names, calls and stars their OFFSET in `text`.
     """
     offsets: list[int] = []
-    statements = split(text, reads_lists=False, starts=offsets if with_offsets else None)
+    statements = split(text, starts=offsets if with_offsets else None)
     if len(statements) != 1:
         raise mysql_error(ER.PARSE_ERROR, text[:80], 1)
     tree = try_parse_stored(statements[0].tokens, offsets, _build)
@@ -87,28 +74,23 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
         raise too_many_tokens()
     check_depth(fingerprint.tokens)
     literals: dict[int, exp.Expression] = {}
-    lists = []
     for index, position in enumerate(fingerprint.positions):
         value = fingerprint.params[index]
         if (variable := try_decode_variable(fingerprint.kinds[index])) is not None:
             literals[position] = exp.Literal.number(variable[0])
             VARIABLE_PARAMETER.set(literals[position], (index, variable[1]))
             continue
-        is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index][:2] in ("*s", "*m")
+        is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index] == "*s"
         literals[position] = literal = exp.Literal(this=literal_text(value), is_string=is_string)
         PARAM.set(literal, index)
         if isinstance(value, tuple):
-            literal.args[_LIST_DIGEST] = _digest(value)
-            IS_SHORT_LIST.set(literal, fingerprint.kinds[index].endswith(SHORT_LIST))
-            lists.append(literal)
+            literal.args[_LEVEL_VALUES] = ascii(value).encode().hex()
     tokens = ["REPLACE", *fingerprint.tokens[1:]] if "REPLACE" in fingerprint.flags else fingerprint.tokens
     cursor = make_cursor(tokens, literals)
     try:
         tree = _build(cursor)
     except UnexpectedTokenError:
         raise_syntax_error(text)
-    if not all(map(_accept_list, lists)):
-        raise mysql_error(ER.OPERAND_COLUMNS, 1)
     if cursor.into is not None:
         _move_into_to_meta(tree, *cursor.into)
     _annotate(tree, fingerprint)
@@ -146,34 +128,8 @@ def _annotate(tree: exp.Expression, fingerprint: Fingerprint) -> None:
         ROW_COLUMNS.set(tree, fingerprint.row_columns)
 
 
-def _accept_list(node: exp.Expr) -> bool:
-    """Return True if the list parameter `node` is in a position that supports lists. Also mark an enclosing IN."""
-    parent = node.parent
-    level = parent.parent if isinstance(parent, exp.Neg) else parent
-    if level is not None and any(
-        isinstance(call, exp.Anonymous) and call.this == NESTED for call in (level, level.parent)
-    ):
-        return True
-    if isinstance(parent, exp.Tuple) and isinstance(parent.parent, exp.In):
-        ROW_LIST_PARAMS.set(parent.parent, True)
-        return True
-    if isinstance(parent, exp.In):
-        LIST_PARAM.set(parent, PARAM.read(node))
-    return isinstance(parent, exp.In) or (
-        isinstance(parent, exp.Anonymous) and parent.this in (CASE_OF_LIST, EACH, ANY_OF)
-    )
-
-
-def _digest(values: Sequence[Value]) -> str:
-    """Hash a list of values in slices, so that other threads can take the GIL."""
-    digest = hashlib.blake2b(digest_size=16)
-    for position in range(0, len(values), _DIGEST_BATCH):
-        digest.update(ascii(values[position : position + _DIGEST_BATCH]).encode())
-    return digest.hexdigest()
-
-
 def literal_text(value: Value) -> str:
-    """Return a literal's text for the syntax tree. A list is represented by its first value."""
+    """Return a literal's text for the syntax tree. The levels of a nested call are represented by the first."""
     if isinstance(value, tuple):
         value = value[0]
     if isinstance(value, bytes):
@@ -199,7 +155,7 @@ def _move_order_inside(query: exp.Expression) -> None:
 
 
 def substitute_literals(node: exp.Expression, values: Sequence[Value]) -> exp.Expression:
-    """Return a copy of `node` with `values` in place of its extracted literals. A long list is left as it is."""
+    """Return a copy of `node` with `values` in place of its extracted literals. Those of nested levels stay."""
     copy = node.copy()
     for inner in copy.walk():
         index = PARAM.get(inner)

@@ -5,18 +5,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import NamedTuple
+from typing import NamedTuple, NoReturn
 
 from sqlglot import exp
 
 from aurora_mysql.core._native import unpack_units
+from aurora_mysql.core.types import Run
 from aurora_mysql.errors import StalePlanError, unsupported
 from aurora_mysql.sql.parse.meta_keys import PARAM, MetaKey
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Value
 
-#: The meta key of the root that has its `Sample`.
+#: A run of this many units is *long*. Planning it unit by unit would take far longer than running the statement.
+LONG_UNITS = 1_000
+#: The meta key of an INSERT's root that has the `Sample` of its rows.
 SAMPLE = MetaKey["Sample"]("sample")
 #: The meta key of an IN, a CASE or a SELECT that has its `Repetition`, and of the literals within that.
 REPETITION = MetaKey["Repetition"]("repetition")
@@ -25,14 +30,18 @@ REPETITION = MetaKey["Repetition"]("repetition")
 class Repetition(NamedTuple):
     """The items of IN, or the branches of CASE or UNION. Each of the `forms` has the literals with some indexes.
 
-    The parameter `start` has the units of an execution as encoded rows: the number of a form, and the unit's literals.
+    The register `start` has the units of an execution as encoded rows: the number of a form, and the unit's literals.
     """
 
     forms: tuple[range, ...]
+    #: The forms that have units. The sample has a second item of an IN list's only form.
+    form_count: int
+    is_long: bool
 
     @classmethod
-    def from_starts(cls, starts: Sequence[int]) -> Repetition:
-        return cls(tuple(range(*pair) for pair in pairwise(starts)))
+    def from_run(cls, run: Run) -> Repetition:
+        starts, form_count, unit_count = run
+        return cls(tuple(range(*pair) for pair in pairwise(starts)), form_count, unit_count >= LONG_UNITS)
 
     @property
     def start(self) -> int:
@@ -46,12 +55,18 @@ class Repetition(NamedTuple):
     def row_width(self) -> int:
         return 1 + max(map(len, self.forms))
 
-    def list_values(self, index: int, params: PackedParams) -> list[Value]:
+    def list_positions(self, form: int, params: PackedParams) -> Sequence[int]:
+        """Return the positions of the units that have a form."""
+        numbers = params.unpack(self)[:: self.row_width]
+        return range(len(numbers)) if self.form_count == 1 else [at for at, one in enumerate(numbers) if one == form]
+
+    def list_values(self, index: int, params: PackedParams) -> Sequence[Value]:
         """Return what the units have in the place of the sample's literal with this index."""
-        number = next(number for number, form in enumerate(self.forms) if index in form)
-        offset = 1 + index - self.forms[number].start
-        values = unpack_units(params[self.start])
-        return [values[at + offset] for at in range(0, len(values), self.row_width) if values[at] == number]
+        form = next(number for number, indexes in enumerate(self.forms) if index in indexes)
+        if form >= self.form_count:
+            return ()
+        column = params.unpack(self)[1 + index - self.forms[form].start :: self.row_width]
+        return column if self.form_count == 1 else [column[at] for at in self.list_positions(form, params)]
 
 
 class Sample(NamedTuple):
@@ -63,12 +78,31 @@ class Sample(NamedTuple):
     repetitions: tuple[Repetition, ...] = ()
 
 
+@dataclass(eq=False)
 class PackedParams(list[Value]):
-    """The literals of a sample, with the units of each `Repetition` at its start. Only a row program can read them."""
+    """These are the literals of a sample, together with the units of one execution."""
 
-    def __init__(self, literals: Sequence[Value], list_work: int) -> None:
-        super().__init__(literals)
-        self.list_work = list_work
+    #: The encoded units of each `Repetition`, by its start.
+    packed: Mapping[int, bytes]
+    #: See `LongStatement.list_work`.
+    list_work: int
+    #: The source text of each of the sample's literals, if the name of a result column needs it.
+    texts: Sequence[str]
+    #: All runs are long, and DuckDB can read them in each query of the plan.
+    suits_duckdb: bool
+    #: Keeps the statement's next attempt from being folded in the same way.
+    on_refusal: Callable[[], None]
+    _unpacked: dict[int, Sequence[Value]] = field(default_factory=dict)
+
+    def unpack(self, repetition: Repetition) -> Sequence[Value]:
+        if repetition.start not in self._unpacked:
+            self._unpacked[repetition.start] = unpack_units(self.packed[repetition.start])
+        return self._unpacked[repetition.start]
+
+    def refuse(self) -> NoReturn:
+        """Raise StalePlanError, because the sample's plan can't go on."""
+        self.on_refusal()
+        raise StalePlanError
 
 
 def get_list_work(params: Sequence[Value]) -> int:
@@ -76,24 +110,19 @@ def get_list_work(params: Sequence[Value]) -> int:
     return params.list_work if isinstance(params, PackedParams) else 0
 
 
-def require_unpacked(params: Sequence[Value]) -> Sequence[Value]:
-    """Return parameters that DuckDB can read. Raises StalePlanError if it needs the plan of the whole statement."""
-    if isinstance(params, PackedParams):
-        raise StalePlanError
-    return params
-
-
 def _list_units(node: exp.Expression) -> Sequence[exp.Expression]:
     if not isinstance(node, exp.Select):
         return node.args.get("ifs") or node.expressions
     branch = node.parent if isinstance(node.parent, exp.Subquery) else node
     is_later_branch = isinstance(branch.parent, exp.Union) and branch.parent.expression is branch
-    return [node.args["where"]] if is_later_branch and node.args.get("where") else ()
+    unit = node.args.get("where") if node.args.get("from_") else node
+    return [unit] if is_later_branch and unit else ()
 
 
 def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Expression]) -> None:
     """Mark the nodes of a sample. Raises 1235 if the parser has read a repetition differently than the core."""
-    SAMPLE.set(tree, sample)
+    if sample.row_count:
+        SAMPLE.set(tree, sample)
     for repetition in sample.repetitions:
         is_known = repetition.start < len(literals)
         node = literals[repetition.start].find_ancestor(exp.In, exp.Case, exp.Select) if is_known else None
@@ -103,3 +132,8 @@ def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Exp
             raise unsupported("folding this list")
         for marked in (node, *(literals[at] for at in repetition.literals)):
             REPETITION.set(marked, repetition)
+
+
+def list_repeated_params(node: exp.Expression) -> list[int]:
+    """Return the indexes of the literals in `node` that belong to a repetition."""
+    return [PARAM.read(part) for part in list_nodes(node) if PARAM.is_on(part) and REPETITION.is_on(part)]

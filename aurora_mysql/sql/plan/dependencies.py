@@ -8,7 +8,7 @@ from aurora_mysql.sql.bound_tree.calls import BoundStoredCall, Invocation
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, ColumnRef, Expr, Unsupported
 from aurora_mysql.sql.bound_tree.groups import Block, BlockValue, GroupKey, OrderTerm
 from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
-from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, ListValues, MixedIn, RepeatedCall
+from aurora_mysql.sql.bound_tree.operators import RepeatedCall
 from aurora_mysql.sql.bound_tree.predicates import BinaryTest
 from aurora_mysql.sql.bound_tree.queries import Recursion, RepeatedQuery, Select, SetOperation
 from aurora_mysql.sql.bound_tree.query_base import Query
@@ -35,7 +35,7 @@ Merged = Mapping[Source, Select]
 _NONE: Inputs = frozenset()
 #: These functions are declared volatile, but have one value within an execution.
 _STEADY_FUNCTIONS = ("sysdate", "benchmark")
-_DUCKDB_NODES = frozenset((Unsupported, ListCase, ListIn, ListValues, MixedIn, RepeatedCall))
+_DUCKDB_NODES = frozenset((Unsupported, RepeatedCall))
 
 
 class Dependencies:

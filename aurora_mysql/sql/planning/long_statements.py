@@ -1,8 +1,8 @@
 """Runs a long statement on the event loop with the plan of its sample, which serves lists of any length.
 
-The core reads the rows, items and branches, and passes them to the row executor or the row writer. DuckDB reads the
-integers or strings of a query's IN lists as list parameters. For any other unit, it needs the whole statement's plan.
-A short query is folded too if the lengths of its lists vary.
+The core reads the rows, items and branches, and both executors or the row writer take them as data. A statement has
+up to three attempts: the sample of its text, the sample of its tokens, and the whole statement. In the second, only
+long runs are folded, unless it is a short query whose lists vary in length.
 """
 
 from __future__ import annotations
@@ -21,20 +21,19 @@ from aurora_mysql.sql.caches.cache_budget import CachedPlan
 from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.parse.bound_values import bind
-from aurora_mysql.sql.parse.column_names import list_used_params
+from aurora_mysql.sql.parse import samples
+from aurora_mysql.sql.parse.bound_values import BoundText, bind, try_bind_as_numbers
+from aurora_mysql.sql.parse.column_names import list_used_params, literal_texts
 from aurora_mysql.sql.parse.fingerprint import list_param_tokens
-from aurora_mysql.sql.parse.insert_rows import try_read_rows
+from aurora_mysql.sql.parse.insert_rows import CONSTANT_KINDS, spell_operators, try_read_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
-from aurora_mysql.sql.parse.parser import SHORT_LIST
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
-from aurora_mysql.sql.parse.rewrites.list_parameters import may_have_lists
 from aurora_mysql.sql.parse.samples import PackedParams, Repetition, Sample
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, same_values
-from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import (
-    LIST_THRESHOLD,
+    PARAMETERIZED_STATEMENTS,
+    BoundBytes,
     Statement,
     Units,
     encode_in_slices,
@@ -78,7 +77,7 @@ class ListLengths:
         """Count an execution of `statement`, and return True if its lists have lengths that are rare for it."""
         tokens = statement.tokens
         literals = statement.literals
-        if statement.type != "SELECT" or may_have_lists(statement) or statement.length > _MAX_INLINE_CHARS:
+        if statement.type != "SELECT" or may_have_long_runs(statement) or statement.length > _MAX_INLINE_CHARS:
             return False
         if not any([tokens[at - 1] == "(" and tokens[at - 2][:3].upper() == "IN" for at in literals]):
             return False
@@ -91,6 +90,10 @@ class ListLengths:
         self._queries.add(query)
         self._uses[lengths] = uses + 1
         return uses < MAX_FOLDED_USES
+
+
+def may_have_long_runs(statement: Statement) -> bool:
+    return len(statement.tokens) >= 2 * samples.LONG_UNITS and statement.type in PARAMETERIZED_STATEMENTS
 
 
 def is_worth_folding(sql: str) -> bool:
@@ -107,36 +110,55 @@ async def try_read_sample(ctx: SessionContext, sql: str, read_whole: ReadWhole, 
 
     def read() -> Statement | None:
         if _MAY_HAVE_RUNS.match(sql, 0, LONGEST_CHARS):
-            return _attach_units(_try_fold(ctx, sql, ctx.settings.sql_mode, None), read_whole)
+            return _try_fold_text(ctx, sql, ctx.settings.sql_mode, None, read_whole)
         return try_read_rows(sql, ctx.settings.sql_mode, ctx.get_engine_version())
 
     return await asyncio.to_thread(read) if in_thread else read()
 
 
 def try_fold_tokens(ctx: SessionContext, statement: Statement) -> tuple[Statement, LongStatement] | None:
-    """Return the sample and the units of a tokenized statement, whose bound values count as literals."""
-    tokens = list(statement.tokens)
+    """Return the sample and the units of a tokenized statement. The sample keeps the text, which names the columns."""
+    tokens = spell_operators(statement.tokens)
     for at, (kind, value) in statement.literals.items():
-        if kind == "s" and "\\" in tokens[at]:  # its meaning depends on the sql_mode that it was read with
+        if kind not in CONSTANT_KINDS:
+            return None
+        # A backslash depends on the sql_mode that it was read with, and the core reads no leading zeros.
+        if (kind == "s" and "\\" in tokens[at]) or (kind == "i" and tokens[at][0] == "0"):
             _, _, tokens[at] = to_literal(value)
-    return _try_fold(ctx, join_with_hints(tokens), SqlMode(0), None)
+    bound = dict(_list_bound_values(statement))
+    for at in bound:
+        tokens[at] = "?"
+    text = encode_in_slices(join_with_hints(tokens), "surrogatepass")
+    values = tuple(bound.values()) if bound else None
+    found = _try_fold(ctx, text, SqlMode.PIPES_AS_CONCAT, values, 0xFF, is_only_long=may_have_long_runs(statement))
+    if found is None:
+        return None
+    sample, folded = found
+    kept = {name: getattr(sample, name) for name in ("tokens", "literals", "bound_positions", "sample")}
+    return replace(statement, **kept), folded
+
+
+def _list_bound_values(statement: Statement) -> Iterator[tuple[int, Value]]:
+    """Yield the position and the value of each bound token that the binder tells from a literal."""
+    for at in sorted(statement.bound_positions):
+        token = statement.tokens[at]
+        if isinstance(token, BoundBytes):
+            yield at, bytes.fromhex(token[2:-1])
+        elif at in statement.literals:
+            yield at, statement.literals[at][1]
 
 
 async def try_bind_sample(
     ctx: SessionContext, sql: str, mode: SqlMode, values: Sequence[Value], read_whole: ReadWhole, *, in_thread: bool
 ) -> Statement | None:
     """Return the sample of a prepared statement with these values."""
-    fold = partial(_try_fold, ctx, sql, mode, tuple(values))
-    return _attach_units(await asyncio.to_thread(fold) if in_thread else fold(), read_whole)
+    fold = partial(_try_fold_text, ctx, sql, mode, tuple(values), read_whole)
+    return await asyncio.to_thread(fold) if in_thread else fold()
 
 
-def _attach_units(found: tuple[Statement, LongStatement] | None, read_whole: ReadWhole) -> Statement | None:
-    return None if found is None else replace(found[0], units=Units(found[1], read_whole))
-
-
-def _try_fold(
-    ctx: SessionContext, sql: str, mode: SqlMode, values: tuple[Value, ...] | None
-) -> tuple[Statement, LongStatement] | None:
+def _try_fold_text(
+    ctx: SessionContext, sql: str, mode: SqlMode, values: tuple[Value, ...] | None, read_whole: ReadWhole
+) -> Statement | None:
     max_byte = MAX_BYTES.get(ctx.settings.character_set_connection)
     if max_byte is None or (SqlMode.NO_BACKSLASH_ESCAPES in mode and "\\" in sql):
         return None
@@ -146,18 +168,33 @@ def _try_fold(
         text = encode_in_slices(sql, "surrogateescape" if is_utf8 else "strict")
     except UnicodeEncodeError:
         return None
-    if (fields := _native.fold_long_statement(text, values, max_byte)) is None:
+    found = _try_fold(ctx, text, mode, values, max_byte, is_only_long=False)
+    return (
+        None if found is None or may_warn_for_units(found[0]) else replace(found[0], units=Units(found[1], read_whole))
+    )
+
+
+def _try_fold(
+    ctx: SessionContext,
+    text: bytes,
+    mode: SqlMode,
+    values: tuple[Value, ...] | None,
+    max_byte: int,
+    *,
+    is_only_long: bool,
+) -> tuple[Statement, LongStatement] | None:
+    if (fields := _native.fold_long_statement(text, values, max_byte, samples.LONG_UNITS, is_only_long)) is None:
         return None
     folded = LongStatement(*fields)
     try:
         sample, *others = split_in_mode(folded.sample, mode, ctx.get_engine_version())
     except MySQLError:
         return None  # the whole statement gives the right message
-    if others or sample.param_count != len(folded.bound) or may_warn_for_units(sample):
+    if others or sample.param_count != len(folded.bound):
         return None
     sample = bind(sample, folded.bound) if folded.bound else sample
     counts = (0, 0, 0) if folded.rows is None else folded.rows[1]
-    sample.sample = Sample(*counts, tuple(map(Repetition.from_starts, folded.runs)))
+    sample.sample = Sample(*counts, tuple(map(Repetition.from_run, folded.runs)))
     return sample, folded
 
 
@@ -166,84 +203,60 @@ def may_warn_for_units(sample: Statement) -> bool:
     return not all("VALUES function" in message for _, message in find_form_warnings(sample))
 
 
+def try_convert_placeholders(sample: Statement, numbers: frozenset[int]) -> Statement | None:
+    """Return the sample with numbers for the strings at these placeholders, or None if it must be unfolded for that."""
+    repetitions = _list_repetitions(sample)
+    if not repetitions or not all(one.is_long for one in repetitions):
+        return None  # The whole statement is cheap, and its placeholders have the client's numbers.
+    positions = list_param_tokens(sample)
+    tokens = (sample.tokens[positions[at]] for one in repetitions for at in one.literals)
+    if any(isinstance(token, BoundText) and token.number in numbers for token in tokens):
+        return None
+    return try_bind_as_numbers(sample, numbers) or sample
+
+
+def _list_repetitions(sample: Statement) -> tuple[Repetition, ...]:
+    assert sample.sample is not None
+    return sample.sample.repetitions
+
+
 def try_apply_plan(
-    cached: CachedPlan, params: Sequence[Value], folded: LongStatement
+    cached: CachedPlan,
+    params: Sequence[Value],
+    sample: Statement,
+    folded: LongStatement,
+    on_refusal: Callable[[], None],
 ) -> tuple[CachedPlan, Sequence[Value]] | None:
     """Return the plan and the parameters for all units, if the plan for the sample's `params` serves them."""
     plan = cached.plan
-    if not _has_same_literals(cached, params, folded):
-        return None
     if folded.rows is not None:
         insert = ScannedInsert.try_create(plan, folded.rows[0], cached.pinned_params)
         return None if insert is None else (replace(cached, plan=insert), params)
-    pinned = cached.pinned_params.union(list_used_params(cached.headings, plan.columns or ()))
-    if not _reads_packed_units(plan) or pinned & folded.varying or cached.sized_params & folded.varying_in_size:
+    repetitions = _list_repetitions(sample)
+    pinned = cached.pinned_params.union(list_used_params(cached.headings, ()))
+    if pinned & folded.varying or cached.sized_params & folded.varying_in_size:
         return None
-    packed = PackedParams(params, folded.list_work)
-    for starts, data in zip(folded.runs, folded.packed, strict=True):
-        # The binder pins an expression that it has found equal to another, which holds only for the sample.
-        if pinned.issuperset(range(starts[0], starts[-1])):
-            return None
-        packed[starts[0]] = data
-    return cached, packed
-
-
-def try_bind_lists(
-    statement: Statement, sample: Statement, folded: LongStatement, cached: CachedPlan, params: Sequence[Value]
-) -> Statement | None:
-    """Return `statement` with a list parameter for each IN list that may be one according to the sample's plan.
-
-    `statement` is the whole statement, or else the sample, all of whose runs must then be such lists.
-    """
-    plan = cached.plan
-    # The number of values may decide what is locked.
-    is_plain = isinstance(plan, RowQuery) or (isinstance(plan, SelectPlan) and not plan.latest)
-    if not is_plain or may_have_lists(statement) or not _has_same_literals(cached, params, folded):
+    # The binder pins an expression that it has found equal to another, which holds only for the sample.
+    if any(pinned.issuperset(one.literals) for one in repetitions):
         return None
-    if list_used_params(cached.headings, plan.columns or ()):
-        return None  # with list parameters, each value of a literal in a column's name would get a plan
-    lists = dict(_read_lists(sample, folded, cached.listable_params - cached.pinned_params))
-    if not lists or (statement is sample and len(lists) < len(folded.runs)):
+    is_read = all(not cached.looped_params.isdisjoint(one.literals) for one in repetitions)
+    suits_duckdb = is_read and all(one.is_long for one in repetitions)
+    is_plain_query = isinstance(plan, SelectPlan) and not (plan.latest or plan.select.calls)
+    if not (suits_duckdb or _starts_with_program(plan) or (is_read and is_plain_query)):
         return None
-    rewriter = TokenRewriter(statement.tokens, statement.literals)
-    # No unit contains IN, so both statements have the same of these keywords.
-    for in_sample, keyword in zip(_find_in_keywords(sample), _find_in_keywords(statement), strict=True):
-        if in_sample in lists:
-            rewriter.replace(keyword + 2, statement.tokens.index(")", keyword), [lists[in_sample]])
-    tokens, literals = rewriter.finish()
-    return replace(statement, tokens=tokens, literals=literals, sample=Sample())
+    units = {one.start: data for one, data in zip(repetitions, folded.packed, strict=True)}
+    texts = literal_texts(sample) if cached.headings else ()
+    packed = PackedParams(units, folded.list_work, texts, suits_duckdb, on_refusal)
+    packed += params
+    # The length of a result column is that of its widest unit.
+    for index in folded.varying.intersection(list_used_params({}, plan.columns or ())):
+        values = next(one for one in repetitions if index in one.literals).list_values(index, packed)
+        packed[index] = max(values, key=lambda value: (len(str(value)), str(value)))
+    return replace(cached, follows_text=False, numeric_placeholders=frozenset()), packed
 
 
-def _read_lists(
-    sample: Statement, folded: LongStatement, listable: frozenset[int]
-) -> Iterator[tuple[int, tuple[str, Value]]]:
-    """Yield the position of IN and the list parameter for each `listable` run of only integers or only strings."""
-    positions = list_param_tokens(sample)
-    for starts, data in zip(folded.runs, folded.packed, strict=True):
-        # The sample has two items of a list's only form.
-        if starts != list(range(starts[0], starts[0] + 3)) or starts[1] not in listable:
-            continue
-        first = positions[starts[0]]
-        kind, _ = sample.literals.get(first, ("", None))
-        if kind in ("i", "s") and sample.tokens[first - 1 : first + 4 : 2] == ["(", ",", ")"]:
-            units = _native.unpack_units(data)
-            if not any(units[::2]):
-                values = tuple(units[1::2])
-                suffix = SHORT_LIST if len(values) < LIST_THRESHOLD else ""
-                yield first - 2, (f"*{kind}{suffix}", values)
-
-
-def _find_in_keywords(statement: Statement) -> list[int]:
-    return [at for at, token in enumerate(statement.tokens) if token[:3].upper() == "IN"]
-
-
-def _has_same_literals(cached: CachedPlan, params: Sequence[Value], folded: LongStatement) -> bool:
-    """Return True if the plan's parameters are the literals that the core has found in the sample."""
-    return not cached.numeric_placeholders and cached.follows_text and same_values(params, folded.literals)
-
-
-def _reads_packed_units(plan: Plan) -> bool:
-    """Return True if only a row program reads the plan's literals, and the plan raises StalePlanError otherwise."""
+def _starts_with_program(plan: Plan) -> bool:
+    """Return True if a row program reads all literals, and the plan may still refuse when that program gives up."""
     if not isinstance(plan, RowQuery | LockingQuery | UpdatePlan | DeletePlan) or not plan.cacheable:
         return False
     writes = plan.targets if isinstance(plan, UpdatePlan | DeletePlan) else ()

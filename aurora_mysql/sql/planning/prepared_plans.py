@@ -16,7 +16,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
-from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
+from aurora_mysql.sql.parse.column_names import list_planned_texts, literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import has_several_rows
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
@@ -91,7 +91,9 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
         prepared.needs = cached.needs
         prepared.columns = cached.plan.columns
         if cached.headings and prepared.columns is not None:
-            prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))
+            prepared.columns = name_columns(
+                prepared.columns, cached.headings, values, list_planned_texts(probe, values)
+            )
         prepared.shared = cached.plan.cacheable or isinstance(cached.plan, ScannedInsert)
     if not ctx.call_stack.programs:
         await _warn_if_invalid(planning, ctx, statement)

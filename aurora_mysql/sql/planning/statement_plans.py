@@ -9,6 +9,7 @@ from itertools import takewhile
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.name_case import lower_for_search
+from aurora_mysql.core.types import LongStatement
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
@@ -32,10 +33,17 @@ from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_token_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
+from aurora_mysql.sql.parse.text_patterns import same_values
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, Units
-from aurora_mysql.sql.planning.long_statements import ListLengths, try_apply_plan, try_bind_lists, try_fold_tokens
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
+from aurora_mysql.sql.planning.long_statements import (
+    ListLengths,
+    may_have_long_runs,
+    try_apply_plan,
+    try_convert_placeholders,
+    try_fold_tokens,
+)
 from aurora_mysql.sql.planning.long_views import find_long_views
 from aurora_mysql.sql.planning.threads import PlanningThreads
 from aurora_mysql.sql.result import Value
@@ -126,36 +134,39 @@ class Planning:
         As in MySQL, a string for a placeholder in a numeric context counts as a number.
         """
         with Waiting(ctx, Wait.PLANNING):
-            if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
-                return planned
-            cached, params = await self._plan_any_form(ctx, statement, folds_lists=folds_lists)
+            if (units := statement.units) is not None:
+                if statement.may_fold and (
+                    planned := await self._try_plan_sample(ctx, statement, statement, units.folded)
+                ):
+                    return planned
+                whole = await units.read_whole()
+                for field in fields(whole):
+                    setattr(statement, field.name, getattr(whole, field.name))
+            cached, params = await self._plan_any_form(ctx, statement, folds_lists=folds_lists and statement.may_fold)
             if cached.numeric_placeholders:
                 statement.numeric_placeholders |= cached.numeric_placeholders
                 if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
-                    return await self._plan_any_form(ctx, converted, folds_lists=folds_lists)
+                    return await self._plan_any_form(ctx, converted, folds_lists=False)
             return cached, params
 
-    async def _plan_or_unfold(
-        self, ctx: SessionContext, sample: Statement, units: Units
+    async def _try_plan_sample(
+        self, ctx: SessionContext, statement: Statement, sample: Statement, folded: LongStatement
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
-        """Return a sample's plan for packed units, then for list parameters. Last, make it the whole statement."""
+        """Return the plan of a statement's sample with the parameters for all units, if it serves them."""
         warning_count = len(ctx.warnings)
-        if (folded := units.folded) is not None:
-            try:
-                cached, params = await self._plan_any(ctx, sample, ())
-                if units.may_pack and (planned := try_apply_plan(cached, params, folded)) is not None:
-                    units.may_pack = False
-                    return planned
-                units.folded = None
-                if (listed := try_bind_lists(sample, sample, folded, cached, params)) is not None:
-                    return await self._plan_any(ctx, listed, ())
-            except MySQLError:
-                if ctx.kill_query:
-                    raise  # for other errors, plan the original statement to get the right message
-            del ctx.warnings[warning_count:]
-        whole = await units.read_whole()
-        for field in fields(whole):
-            setattr(sample, field.name, getattr(whole, field.name))
+        try:
+            cached, params = await self._plan_any(ctx, sample, ())
+            usable = sample if cached.follows_text and same_values(params, folded.literals) else None
+            if usable is not None and cached.numeric_placeholders:
+                usable = try_convert_placeholders(sample, cached.numeric_placeholders)
+                cached, params = await self._plan_any(ctx, usable or sample, ())
+            on_refusal = partial(setattr, statement, "may_fold", False)
+            if usable is not None and (planned := try_apply_plan(cached, params, usable, folded, on_refusal)):
+                return planned
+        except MySQLError:
+            if ctx.kill_query:
+                raise  # for other errors, plan the original statement to get the right message
+        del ctx.warnings[warning_count:]
         return None
 
     async def _plan_any_form(
@@ -199,24 +210,16 @@ class Planning:
     async def _try_plan_folded(
         self, ctx: SessionContext, statement: Statement
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
-        """Return the plan for IN lists of any length and its parameters, or None if the statement needs its own."""
-        if ctx.call_stack.programs or not self._list_lengths.should_fold(statement):
+        """Return the plan for lists of any length and its parameters, or None if the statement needs its own."""
+        if is_long := may_have_long_runs(statement):
+            found = await self._threads.run(ctx, statement.length, partial(try_fold_tokens, ctx, statement))
+        elif ctx.call_stack.programs or not self._list_lengths.should_fold(statement):
             return None
-        if statements.reads_lock(self.services, ctx) or (found := try_fold_tokens(ctx, statement)) is None:
-            return None
-        sample, folded = found
-        warning_count = len(ctx.warnings)
-        try:
-            listed = try_bind_lists(statement, sample, folded, *await self._plan_any(ctx, sample, ()))
-            planned = None if listed is None else await self._plan_any(ctx, listed, ())
-            # A shape that is planned in advance recurs, so it also gets the plan for its own lengths.
-            if planned is not None and not ctx.client.is_background:
-                return planned
-        except MySQLError:
-            if ctx.kill_query:
-                raise  # for other errors, plan the original statement to get the right message
-        del ctx.warnings[warning_count:]
-        return None
+        else:
+            found = None if statements.reads_lock(self.services, ctx) else try_fold_tokens(ctx, statement)
+        planned = None if found is None else await self._try_plan_sample(ctx, statement, *found)
+        # A shape that is planned in advance recurs, so it also gets the plan for its own lengths.
+        return planned if is_long or not ctx.client.is_background else None
 
     async def _plan_any(
         self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
@@ -333,14 +336,14 @@ class Planning:
             return cached
         headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
         if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
-            # Adapting the columns to each execution would take time for every item of a long list.
+            # Adapting the columns to each execution would take time for every level of nested calls.
             plan_ctx.pinned_params.update(list_used_params(headings, plan.columns or ()))
             headings = {}
         plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
         cached.follows_text, cached.headings = not plan_ctx.rewrites_literals, headings
         cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
         cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
-        cached.listable_params = frozenset(plan_ctx.listable_params)
+        cached.looped_params = frozenset(plan_ctx.repeated_params.keys() - plan_ctx.unread_params)
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
         if plan.cacheable:
             cached.size_bytes = plan_ctx.plan_bytes + measure((cached.needs, cached.dependencies, cached.spelling))

@@ -24,7 +24,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram, SuppliedSearch
-from aurora_mysql.sql.parse.samples import get_list_work, require_unpacked
+from aurora_mysql.sql.parse.samples import PackedParams, get_list_work
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.effects_mark import EffectsMark
 from aurora_mysql.sql.run.row_runner import list_literals, load_tables, needs_exact_calls, open_for_program
@@ -70,7 +70,8 @@ async def read_with_locks(
     if (found := await try_run_with_locks(plan, services, ctx, tx, params)) is not None:
         return found
     runner = _Runner(services, Run(ctx, tx, params), tx)
-    require_unpacked(params)
+    if isinstance(params, PackedParams) and not params.suits_duckdb:
+        params.refuse()  # the number of values may decide what is locked
     if not tx.engine.is_writer or not locks:
         return None
     if any(lock.on_conflict == "Skip" for lock in locks.values()):

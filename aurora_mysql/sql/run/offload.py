@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from aurora_mysql.catalog.model import Table
@@ -16,6 +18,7 @@ from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.parse.samples import get_list_work
 from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
 
 if TYPE_CHECKING:
@@ -54,11 +57,13 @@ async def try_offload(
         return None
     for table in select.tables:
         await tx.use_table(table)
+    bind = partial(bind_sources, select.sources, ctx, tx, params)
+    values = await asyncio.to_thread(bind) if get_list_work(params) else bind()
     request = ReadRequest(
         engine.visible_lsn,
         engine.catalog.version,
         select.sql,
-        bind_sources(select.sources, ctx, tx, params),
+        values,
         [n for n, source in enumerate(select.sources) if source is warning_token],
         [table.id for table in select.tables],
         columns,

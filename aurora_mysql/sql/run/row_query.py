@@ -12,7 +12,6 @@ from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.context.plan import Plan, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
-from aurora_mysql.sql.parse.samples import require_unpacked
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.run.row_runner import start_run, try_run
 from aurora_mysql.sql.run.row_stream import start_stream
@@ -31,11 +30,10 @@ class RowQuery:
     needs_transaction: bool = True
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        return await self._try_run(ctx, tx, params) or await self.general.run(ctx, tx, require_unpacked(params))
+        return await self._try_run(ctx, tx, params) or await self.general.run(ctx, tx, params)
 
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        result = await self._try_encode(ctx, tx, params)
-        return result or await self.general.run_packed(ctx, tx, require_unpacked(params))
+        return await self._try_encode(ctx, tx, params) or await self.general.run_packed(ctx, tx, params)
 
     async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool:
         """Run the query for a caller that accepts a large result in a spool."""

@@ -24,7 +24,7 @@ from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Restart
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, PAUSE, WAITING_WORK, Attempt, Found
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram, TableUse
-from aurora_mysql.sql.parse.samples import get_list_work
+from aurora_mysql.sql.parse.samples import PackedParams, get_list_work
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.effects_mark import EffectsMark
 
@@ -263,8 +263,11 @@ async def predict_duckdb_reason(
 
 
 def list_literals(params: Sequence[Value]) -> Row:
-    """Return the values of a query's first registers. A program requests a list parameter when it needs it."""
-    return tuple([None if value.__class__ is tuple else value for value in params])
+    """Return the values of a query's first registers. Only DuckDB reads the tuples of nested calls."""
+    values = [None if value.__class__ is tuple else value for value in params]
+    for start, units in params.packed.items() if isinstance(params, PackedParams) else ():
+        values[start] = units
+    return tuple(values)
 
 
 async def open_for_program(tx: Transaction, use: TableUse, *, latest: bool, may_scan: bool = False) -> TableView | None:

@@ -8,7 +8,6 @@ from contextlib import aclosing
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.bound_tree.python_functions import RestartInDuckDB
 from aurora_mysql.sql.context.plan import ReadPlan
-from aurora_mysql.sql.parse.samples import require_unpacked
 from aurora_mysql.sql.result import Batch, EncodedResult, EncodedRows, ResultSet
 from aurora_mysql.sql.run.row_runner import RowRun
 from aurora_mysql.util.closing_stream import ClosingStream, close
@@ -68,7 +67,7 @@ async def _repeat(run: RowRun, general: ReadPlan, result: EncodedResult) -> Resu
     """Run the query again at the same read view. Raises 1412 if it needs a new plan, and that has other columns."""
     run.share_view()
     try:
-        repeated = await general.run_packed(run.ctx, run.tx, require_unpacked(run.attempt.run.params))
+        repeated = await general.run_packed(run.ctx, run.tx, run.attempt.run.params)
     except (StalePlanError, MySQLError) as error:
         if isinstance(error, MySQLError) and error.errno != ER.DATA_OUT_OF_RANGE:
             raise

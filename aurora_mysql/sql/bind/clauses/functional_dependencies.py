@@ -18,12 +18,10 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_names
 from aurora_mysql.sql.bind.scope import JoinCondition, Scope
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
+from aurora_mysql.sql.functions.aggregates import is_aggregate
 from aurora_mysql.sql.functions.lookup import is_volatile_call
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items, unwrap_scalar
-from aurora_mysql.sql.parse.parser import LIST_PARAM
-from aurora_mysql.sql.parse.rewrites.list_parameters import ANY_OF
 
 #: Predicates that are never true if one of their two operands is NULL.
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Like)
@@ -196,7 +194,7 @@ def _equality_rules(condition: exp.Expression, scope: Scope) -> Iterator[_Rule]:
 def _equalities(condition: exp.Expression) -> Iterator[tuple[exp.Expression, exp.Expression]]:
     """Yield both sides of each equality that must hold for `condition` to be true."""
     for node in conjuncts(condition):
-        if isinstance(node, exp.EQ) or (isinstance(node, exp.In) and _has_one_value(node)):
+        if isinstance(node, exp.EQ) or (isinstance(node, exp.In) and len(node.expressions) == 1):
             sides = node.this, node.expression if isinstance(node, exp.EQ) else node.expressions[0]
             left, right = (row_items(side) or [side] for side in sides)
             if len(left) == len(right):
@@ -225,13 +223,6 @@ def _list_non_null(node: exp.Expression, *, is_true: bool) -> list[exp.Expressio
     if isinstance(node, exp.In | exp.Between):
         return [node.this] if is_true or not node.args.get("query") else []
     return [node]
-
-
-def _has_one_value(node: exp.In) -> bool:
-    # A long list is folded into one node, with a mark on the IN or a function call as its only item.
-    return (
-        len(node.expressions) == 1 and not LIST_PARAM.is_on(node) and call_name(node.expressions[0]) != ANY_OF.lower()
-    )
 
 
 def _referenced_columns(node: exp.Expression, scope: Scope) -> set[RelationColumn]:

@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.functions.aggregates import contains_window
 from aurora_mysql.sql.functions.column_coercion import is_member
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH
+from aurora_mysql.sql.parse.samples import list_repeated_params
 from aurora_mysql.sql.parse.trees import list_nodes
 
 #: A select list is searched for subqueries once for each item, which takes quadratic time.
@@ -61,7 +62,9 @@ def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_pos
     if not (isinstance(named_part(item), exp.Column) or _has_unused_names(node) or plan_ctx.single_use):
         names.mark_spelled(node, position)
         pattern = names.template_of(node, position, item)
-        if pattern is None or node is not queries.top:
+        if list_repeated_params(item):
+            queries.context.cacheable = False  # The name shows units that the sample lacks.
+        elif pattern is None or node is not queries.top:
             plan_ctx.pin_literals(item)
             if any(LIFTED_BYTES.is_on(part) for part in list_nodes(item)):
                 # The text cache can't tell x'4A' from 0x4A.

@@ -12,7 +12,6 @@ from sqlglot import exp
 from aurora_mysql.errors import unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import bind_call
-from aurora_mysql.sql.bind.operations.long_lists import describe_list
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import Expr, strip_labels
@@ -20,6 +19,7 @@ from aurora_mysql.sql.bound_tree.operators import RepeatedCall
 from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.parse.meta_keys import PARAM
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
+from aurora_mysql.sql.type_rules import types
 
 
 def is_nested_call(context: BindContext, node: exp.Anonymous) -> bool:
@@ -37,14 +37,15 @@ def bind_nested_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     (innermost, call, numbers), plan_ctx = node.expressions, binder.context.plan_ctx
     initial = binder.bind(innermost, scope)
     t, facts = initial.type, _list_kept_facts(initial)
-    lists = [describe_list(one) for one in (numbers, *call.find_all(exp.Literal)) if _is_list(binder.context, one)]
+    literals = [one for one in (numbers, *call.find_all(exp.Literal)) if _is_list(binder.context, one)]
+    lists = {PARAM.read(one): types.STRING if one.is_string else types.INT for one in literals}
     accumulator = Expr(t, operation="accumulator", **facts)
     args = [accumulator, *(binder.bind(argument, scope) for argument in call.expressions[1:])]
     pinned, plan_ctx.pinned_params = plan_ctx.pinned_params, set()
     level = bind_call(binder, FUNCTIONS[str(call.this).lower()], args)
     needed, plan_ctx.pinned_params = plan_ctx.pinned_params, pinned
     pinned |= needed
-    needs_values = any(one.param_index in needed or one.param_index in plan_ctx.sized_params for one in lists)
+    needs_values = not (needed | plan_ctx.sized_params).isdisjoint(lists)
     if needs_values or level.type != t or _list_kept_facts(level) != facts:
         raise unsupported("levels that differ")
     if t.integral and strip_labels(level) is accumulator:  # such as ABS() of an unsigned value

@@ -68,11 +68,12 @@ def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> Expr:
     if not (is_string or text.isdigit()) and (fraction := _try_number_parameter(context, node, index)) is not None:
         return fraction
     # With the same fingerprint, a longer number may have another type.
-    if context.pinning or not (is_string or (text.isdigit() and len(text) < 20 and int(text) < 2**63)):
+    is_short = is_string or (text.isdigit() and len(text) < 20 and int(text) < 2**63)
+    if context.pinning or not (is_short or _is_repeated_unsigned(node)):
         context.plan_ctx.pinned_params.add(index)
         return _bind_text(text, t) if is_string else _bind_number(text)
-    t, value = (t, text) if is_string else (types.INT, int(text))
-    e = _make_parameter(node, t, index)
+    t, value = (t, text) if is_string else (types.INT, int(text)) if is_short else read_number(text)
+    e = _make_parameter(context, node, t, index)
     e.value = value
     e.param_index = index
     e.has_literals = is_string
@@ -80,8 +81,18 @@ def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> Expr:
     return context.plan_ctx.track_temporary(e) if len(text) > MAX_KEPT_CHARS else e
 
 
-def _make_parameter(node: exp.Literal, t: SqlType, index: int) -> BoundLiteral:
-    return (RepeatedParameter if REPETITION.is_on(node) else Parameter)(t, operation="literal", index=index)
+def _is_repeated_unsigned(node: exp.Literal) -> bool:
+    """Return True for a unit's integer of 64 bits. With a sign, its type would depend on its value."""
+    return (
+        REPETITION.is_on(node) and node.this.isdigit() and isinstance(node.parent, exp.In | exp.Tuple | exp.If | exp.EQ)
+    )
+
+
+def _make_parameter(context: BindContext, node: exp.Literal, t: SqlType, index: int) -> BoundLiteral:
+    if (repetition := REPETITION.get(node)) is None:
+        return Parameter(t, operation="literal", index=index)
+    context.plan_ctx.repeated_params[index] = repetition
+    return RepeatedParameter(t, operation="literal", index=index)
 
 
 def _bind_number(text: str) -> BoundLiteral:
@@ -107,7 +118,7 @@ def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -
             return None
         t = types.decimal(max(whole_digits + scale, 1), scale)
         context.plan_ctx.sized_params.add(index)
-    e = _make_parameter(node, t, index)
+    e = _make_parameter(context, node, t, index)
     e.written = node.this
     return e
 

@@ -13,7 +13,6 @@ from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison, compare, make_comparer
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import is_bound_value
-from aurora_mysql.sql.bind.operations import long_lists
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range, read_as_bits
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
@@ -43,7 +42,6 @@ from aurora_mysql.sql.type_rules.collations import (
 from aurora_mysql.sql.type_rules.comparisons import (
     has_list_collation,
     has_range_collation,
-    is_integer_list,
     is_null_if_zero,
 )
 
@@ -155,23 +153,18 @@ def _unify_range(context: BindContext, args: Sequence[Expr]) -> Sequence[Expr]:
 
 @binds(exp.In)
 def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> Expr:
-    context, left = binder.context, row_items(node.this)
+    left = row_items(node.this)
     if (query := node.args.get("query")) is not None:
         return compare_with_query(binder, "in_query", "=", left or [node.this], unwrap(query), scope)
     items = node.expressions
-    if left is not None and any(map(row_items, left)) and not long_lists.is_long_in(context, node):
+    if left is not None and any(map(row_items, left)):
         rows = [_pair_items(left, row_items(item)) for item in items]
         left, items = [a for a, _ in rows[0]], [make_node(exp.Tuple, expressions=[c for _, c in row]) for row in rows]
     subjects = [binder.bind(item, scope) for item in left or [node.this]]
     bind_list = _bind_value_list if left is None else _bind_row_list
-    if not long_lists.is_long_in(context, node):
-        listed = bind_list(binder, subjects, items, scope)
-        if (repetition := REPETITION.get(node)) is not None:
-            listed = _repeat(listed, repetition)
-        return _name(listed, "in")
-    e = long_lists.try_bind_in(context, node, subjects, scope)
-    e = e or _name(bind_list(binder, subjects, long_lists.expand_list(context, node), scope), "in")
-    return long_lists.make_list_search(context, node, subjects, e)
+    listed = bind_list(binder, subjects, items, scope)
+    repetition = REPETITION.get(node)
+    return _name(listed if repetition is None else _repeat(listed, repetition), "in")
 
 
 def _repeat(e: Expr, repetition: Repetition) -> Expr:
@@ -191,7 +184,7 @@ def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expre
     if not values:
         raise mysql_error(ER.PARSE_ERROR, ")", 1)
     values = [read_as_bits(value, e) for value in values]
-    args, last = [e, *values], values[-1]
+    args = [e, *values]
     check_mix(context.settings, args, " IN ")
     if has_list_collation(args):
         name = comparison_collation(args, " IN ", context.settings.collation_connection)
@@ -199,11 +192,6 @@ def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expre
     else:
         for value in values:
             check_comparison(context, "=", e, value, is_listed=len(values) > 1)
-        is_text = e.type.kind == last.type.kind == "string"
-        is_integer = e.type.kind in ("int", "uint") and is_integer_list(e, values)
-        filters_column = e.origin is not None and scope.clause == "where clause"
-        if last.param_index is not None and filters_column and (is_text or is_integer):
-            context.plan_ctx.listable_params.add(last.param_index)
     return make_comparer(context).compare_with_list(e, values)
 
 

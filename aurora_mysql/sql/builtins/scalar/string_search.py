@@ -196,7 +196,9 @@ def _find_in_set_in(needle: str, members: str, collation: str) -> int:
 def find_set_definition(e: Typed) -> str | None:
     """Return the members of a stored SET column, among which FIND_IN_SET counts. A merged view gives a plain string."""
     declared, origin = e.type.declared, e.origin
-    is_stored = origin is not None and (origin.column is not None or origin.relation.materialized)
+    is_stored = origin is not None and (
+        origin.column is not None or bool(origin.relation and origin.relation.materialized)
+    )
     return ",".join(declared.values) if is_stored and declared is not None and declared.name == "set" else None
 
 

@@ -23,6 +23,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     with_sql,
 )
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.repetitions import write_repeated_case
 from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -87,7 +88,10 @@ def _lower_nullif(lowering: Lowering, node: Expr) -> TypedSql:
 
 @lowers(BoundCase)
 def _lower_case(lowering: Lowering, node: BoundCase) -> TypedSql:
-    choose = partial(_write_case, list(map(lowering.lower_condition, node.conditions)))
+    if node.repetition is None:
+        choose = partial(_write_case, list(map(lowering.lower_condition, node.conditions)))
+    else:
+        choose = partial(write_repeated_case, lowering, node)
     results = list(map(lowering.lower, node.results))
     e, narrow = lower_choice(node, results, choose), narrow_branches(results, node.type)
     e.narrow_sql = choose(narrow) if narrow else ""

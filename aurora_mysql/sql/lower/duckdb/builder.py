@@ -13,7 +13,8 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_values import Now, SessionSource, warning_token
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
+from aurora_mysql.sql.lower.duckdb.parameters import MISSING_UNITS, ConvertedParam, ParamSource, UnitValues
+from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.type_rules import types
 
 #: A parameter, or else a mark that leaves no SQL (see `facts`).
@@ -42,6 +43,10 @@ class Builder:
     #: The 0-based number of the current row, which selects the value of RAND(seed). If the clause has none, the
     #: expressions that identify the row.
     row_number: str | list[str] = "row_number() OVER () - 1"
+    #: The type of each literal that differs between the units of a sample, by its index.
+    repeated_types: dict[int, types.SqlType] = field(default_factory=dict)
+    #: The SQL computes only those units of a repetition that the sample has.
+    lacks_units: bool = False
 
     def __post_init__(self) -> None:
         self._aliases = itertools.count(1)
@@ -68,6 +73,24 @@ class Builder:
             if not callable(source):
                 self._numbers[source] = number
         return f"\x01{number}\x01"
+
+    def replace_literals(self, sql: str, repetition: Repetition, form: int, name: str) -> tuple[str, list[str]]:
+        """Replace the literals of a form with `name`, formatted with a number from 1. Also return the list of each."""
+        numbers: dict[UnitValues, int] = {}
+
+        def rename(match: re.Match[str]) -> str:
+            source = self.sources[int(match[1])] if match[1] and match[1].isdigit() else None
+            if isinstance(source, int | ConvertedParam) and _get_index(source) in repetition.forms[form]:
+                is_integer = isinstance(source, int) and self.repeated_types[source].kind == "int"
+                source = UnitValues(repetition, form, source, is_integer)
+            return (
+                name.format(numbers.setdefault(source, len(numbers) + 1))
+                if isinstance(source, UnitValues)
+                else match[0]
+            )
+
+        sql = _PLACEHOLDER.sub(rename, sql)
+        return sql, [f"CAST({self.param(one)} AS {'BIGINT' if one.is_integer else 'VARCHAR'}[])" for one in numbers]
 
     def bind_session_value(self, source: SessionSource, t: types.SqlType) -> str:
         """Return the SQL of the value that `source` reads in each execution."""
@@ -99,4 +122,11 @@ class Builder:
             return order.setdefault(match[1], f"${len(order) + 1}") if match[1] else ""
 
         text = _PLACEHOLDER.sub(number, sql)
-        return text, [_MARKERS[n] if n in _MARKERS else self.sources[int(n)] for n in order]
+        sources = [_MARKERS[n] if n in _MARKERS else self.sources[int(n)] for n in order]
+        has_sample_literal = self.repeated_types and any(_get_index(one) in self.repeated_types for one in sources)
+        return text, [MISSING_UNITS] if self.lacks_units or has_sample_literal else sources
+
+
+def _get_index(source: ParamSource) -> int | None:
+    """Return the index of the literal that a source reads, if it reads one."""
+    return source if isinstance(source, int) else source.index if isinstance(source, ConvertedParam) else None

@@ -6,8 +6,10 @@ import datetime as dt
 from collections.abc import Callable
 from dataclasses import replace
 from decimal import Decimal
+from functools import partial
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
+from aurora_mysql.errors import StalePlanError
 from aurora_mysql.sql.bound_tree.conversions import CollationKey, Conversion, LiteralConversion, Target
 from aurora_mysql.sql.bound_tree.expressions import Expr, Let, Relabel, Unsupported
 from aurora_mysql.sql.context.session import SessionContext
@@ -39,6 +41,9 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import convert_year, literal_number, number_warning
 from aurora_mysql.sql.udf.numeric import leading_number_text
+
+#: No BIGINT equals this number.
+_NO_INTEGER = 2**100
 
 
 @lowers(Relabel, Unsupported, shares_operands=False)
@@ -118,7 +123,9 @@ def to_exact_key(text: TypedSql) -> TypedSql:
 
     def convert(sql: str) -> str:
         number = as_double(TypedSql(sql, text.type))
-        whole = f"CASE WHEN {{0}} = trunc({{0}}) AND abs({{0}}) < 1e30 THEN CAST({{0}} AS HUGEINT) ELSE {2**100} END"
+        whole = (
+            f"CASE WHEN {{0}} = trunc({{0}}) AND abs({{0}}) < 1e30 THEN CAST({{0}} AS HUGEINT) ELSE {_NO_INTEGER} END"
+        )
         spelled = f"WHEN regexp_full_match({sql}, '-?[0-9]{{1,20}}') THEN CAST({sql} AS HUGEINT)"
         return f"CASE {spelled} WHEN {sql} IS NOT NULL THEN {evaluate_once(number, whole.format)} END"
 
@@ -130,14 +137,30 @@ def _lower_literal_conversion(lowering: Lowering, node: LiteralConversion) -> Ty
     """Where the SQL has no cast, DuckDB takes the type from the value, so that it need not convert the other side."""
     e = lowering.lower(node.args[0])
     t = node.type
+    convert = node.convert
     duckdb_type = types.duckdb_type(t)
-    if t.kind == "decimal":
+    if e.param_index in lowering.builder.repeated_types:  # All values of a list have one type.
+        if t.kind == "decimal":
+            duckdb_type = f"DECIMAL({types.MAX_DIGITS},{node.other_scale})"
+            convert = partial(_require_exact, node.convert, is_integer=node.other_kind != "decimal")
+        t = types.INT if t.kind == "decimal" else types.DATE if t.temporal and node.other_kind == "date" else t
+    elif t.kind == "decimal":
         t = types.INT  # No comparison converts this type.
         duckdb_type = ""
     elif t.temporal and node.other_kind == "date":
         t = types.DATE
         duckdb_type = duckdb_type if e.param_index is None else ""
-    return TypedSql(convert_literal(lowering.builder, e, node.convert, duckdb_type, node.warning_for), t)
+    return TypedSql(convert_literal(lowering.builder, e, convert, duckdb_type, node.warning_for), t)
+
+
+def _require_exact(convert: Callable[[Value], Value], text: Value, *, is_integer: bool) -> Value:
+    """Convert a string to an exact number that compares alike. Raises StalePlanError if only a DOUBLE does."""
+    number = convert(text)
+    if not isinstance(number, float):
+        return number
+    if not is_integer or abs(number) >= 2**53:
+        raise StalePlanError
+    return int(number) if number.is_integer() else _NO_INTEGER
 
 
 def convert_literal(

@@ -30,6 +30,8 @@ _MAX_INLINE_BYTES = 1 << 16
 @lowers(BoundLiteral, Constant, Parameter, RepeatedParameter)
 def _lower_literal(lowering: Lowering, node: BoundLiteral) -> TypedSql:
     builder, value = lowering.builder, node.value
+    if isinstance(node, RepeatedParameter):
+        builder.repeated_types[node.index] = node.type
     if isinstance(node, Parameter | RepeatedParameter):
         sql = f"CAST({builder.param(node.index)} AS {types.duckdb_type(node.type)})"
         return with_sql(node, sql, bind=builder.param)

@@ -11,7 +11,6 @@ from typing import Any, TypeVar
 
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
-from aurora_mysql.sql.bound_tree.operators import ListCase, ListIn, MixedIn
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import Relation
 from aurora_mysql.sql.bound_tree.subqueries import Subquery
@@ -28,7 +27,7 @@ Rule = Callable[["Lowering", Any], str | TypedSql]
 _Rule = TypeVar("_Rule", bound=Rule)
 _RULES: dict[type[Expr] | str, tuple[Rule, bool]] = {}
 #: The nodes whose own SQL has a subquery.
-SUBQUERY_NODES = (Subquery, ListIn, ListCase, MixedIn, BoundMatch)
+_SUBQUERY_NODES = (Subquery, BoundMatch)
 #: The written AND and OR, whose conditions DuckDB's optimizer must see.
 CONNECTIVES = ("and", "or")
 
@@ -83,6 +82,10 @@ class Lowering:
         if (number := self._table_numbers.setdefault(table, len(self._table_numbers))) not in self.facts.tables:
             self.facts.tables |= {number}
 
+    def record_subquery(self) -> None:
+        """Record that the SQL of the current node has a subquery, although the statement has none there."""
+        self._frame.shows_subquery = self.facts.has_subquery = True
+
     def lower(self, node: Expr) -> TypedSql:
         """Return the SQL of an expression. Raises 1436 if it is nested too deeply for DuckDB."""
         if not node.operation:
@@ -93,7 +96,7 @@ class Lowering:
         if (e := self.known.get(node)) is None:
             rule, shares_operands = _RULES.get(type(node)) or _RULES[node.operation]
             frame = self._frame = _Frame(shares_operands and node.operation not in CONNECTIVES)
-            frame.shows_subquery = frame.facts.has_subquery = isinstance(node, SUBQUERY_NODES)
+            frame.shows_subquery = frame.facts.has_subquery = isinstance(node, _SUBQUERY_NODES)
             result = rule(self, node)
             e = self.known[node] = self._finish(node, with_sql(node, result) if isinstance(result, str) else result)
             self._frame, outer.string_depth = outer, max(outer.string_depth, frame.string_depth)

@@ -169,7 +169,7 @@ def _decimal_operand(e: TypedSql, other: SqlType) -> str:
 
 def _get_key_collation(e: TypedSql) -> str | None:
     """Return the collation of the hidden key column of a bare column."""
-    assert e.origin is not None, "only a bare column has a hidden key"
+    assert e.origin and e.origin.column and e.origin.relation and e.origin.relation.table
     return key_collation(e.origin.relation.table, e.origin.column)
 
 

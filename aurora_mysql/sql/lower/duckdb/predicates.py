@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
+from aurora_mysql.catalog.collations.keys import collation_key
+from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.bound_tree.predicates import And, Connective, InList, LongInList, Not, Or, RepeatedOr, TruthTest
+from aurora_mysql.sql.bound_tree.predicates import And, Connective, InList, Not, Or, TruthTest
 from aurora_mysql.sql.lower.duckdb import long_conditions
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql
 from aurora_mysql.sql.lower.duckdb.conversions import convert_literal
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, as_number, zero_literal
-from aurora_mysql.sql.lower.duckdb.long_lists import folded_operand
 from aurora_mysql.sql.lower.duckdb.lowering import CONNECTIVES, Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.operators import compare
+from aurora_mysql.sql.lower.duckdb.repetitions import lower_repeated_test
 from aurora_mysql.sql.lower.duckdb.short_circuit import guard_warnings
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.comparisons import can_fold, is_integer_list, is_literal_for
 
 
-@lowers(And, Or, RepeatedOr)
+@lowers(And, Or)
 def _lower_connective(lowering: Lowering, node: Connective) -> str:
     keyword = "AND" if isinstance(node, And) else "OR"
     if node.operation == "is":
@@ -45,18 +53,24 @@ def _lower_truth_test(lowering: Lowering, node: TruthTest) -> str:
 
 @lowers(InList)
 def _lower_in(lowering: Lowering, node: InList) -> str:
+    if node.repetition is not None:
+        return lower_repeated_test(lowering, node)
     builder = lowering.builder
     subject, *items = node.args
     if is_integer_list(subject, items):
         e, *values = lowering.lower_args(node)
         return f"({as_number(e).sql} IN ({', '.join(value.sql for value in values)}))"
     if can_fold(e := lowering.lower(subject)) and not e.key_sql and all(is_literal_for(e, item) for item in items):
-        sql, fold = folded_operand(builder, e)
+        sql, fold = _fold_operand(builder, e)
         folded = (convert_literal(builder, lowering.lower(item), fold, "VARCHAR") for item in items)
         return f"({sql} IN ({', '.join(folded)}))"
     return f"({' OR '.join(compare(lowering, '=', (subject, item), node.collation) for item in items)})"
 
 
-@lowers(LongInList, shares_operands=False)
-def _lower_long_in(lowering: Lowering, node: LongInList) -> str:
-    return lowering.lower(node.expansion).sql
+def _fold_operand(builder: Builder, e: TypedSql) -> tuple[str, Callable[[str], str]]:
+    """Return the SQL of `e` for a comparison that `can_fold`, and the function that folds a literal to match."""
+    collation = e.type.collation or CONNECTION_COLLATION
+    if e.one_case is None:
+        return collated_sql(e), partial(collation_key, collation=collation)
+    builder.assume(e.one_case)
+    return bytewise(e.sql), partial(key_in_case, collation=collation, upper=e.one_case.upper)

@@ -14,7 +14,7 @@ from aurora_mysql.sql.lower.duckdb import (  # noqa: F401
     grouping,
     like,
     literals,
-    long_lists,
+    nested_calls,
     operators,
     predicates,
     row_calls,

@@ -14,7 +14,7 @@ from aurora_mysql.sql.bound_tree.conversions import CollationKey
 from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Constant, Expr, Parameter, share
 from aurora_mysql.sql.bound_tree.groups import Block
 from aurora_mysql.sql.bound_tree.predicates import And
-from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
+from aurora_mysql.sql.bound_tree.python_functions import PythonFunction
 from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import Source
@@ -30,7 +30,6 @@ from aurora_mysql.sql.lower.rows.single_node import DuckDBCall, lower_single_nod
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.repeated_keys import varies
-from aurora_mysql.sql.result import Value
 
 #: Emits the instructions that take one row of a query. It receives a function that compiles the row's values.
 Consumer = Callable[[Callable[[], list[Register]]], None]
@@ -43,8 +42,6 @@ LEAVES = frozenset((Constant, Parameter, ColumnRef))
 _Computed = TypeVar("_Computed", Accumulator, WindowCall)
 
 
-def _list_parameter(index: int, run: Run) -> list[tuple[Value]]:
-    return [(value,) for value in run.params[index]]
 
 
 class ExpressionCompiler:
@@ -59,7 +56,6 @@ class ExpressionCompiler:
         parameters: the register of each literal that is not in the register with its index.
         locks: set if the program reads the newest rows, with these locks.
         keeps_order: False if the program only takes locks, so that the order of its rows doesn't matter.
-        has_packed_lists: the register of a list parameter has its encoded values, so Python need not supply them.
     """
 
     def __init__(
@@ -82,7 +78,7 @@ class ExpressionCompiler:
         #: Another execution may compute other values.
         self.is_volatile = False
         self.locks: Mapping[TableSource, Lock] | None = None
-        self.keeps_order, self.has_packed_lists = True, False
+        self.keeps_order = True
         self._hoisted: dict[Expr, Register] = {}
         #: The flag and the register or buffer of each node whose effects must happen once.
         self._shared: dict[Expr | Query, list[Register]] = {}
@@ -267,15 +263,11 @@ class ExpressionCompiler:
         return self.compile(expr)
 
     def load_list(self, index: int) -> BufferId:
-        """Return a buffer with the values of a list parameter."""
+        """Return a buffer with the values of an array parameter, whose register has them encoded."""
         code = self.code
         with code.once():
             buffer = code.make_buffer()
-            if self.has_packed_lists:
-                code.emit(instructions.unpack(buffer, index, 1))
-            else:
-                code.needs_python = True
-                code.emit(instructions.load(buffer, code.add_call(PythonFunction(partial(_list_parameter, index))), []))
+            code.emit(instructions.unpack(buffer, index, 1))
         return buffer
 
 

@@ -18,7 +18,7 @@ from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, Let, Parame
 from aurora_mysql.sql.bound_tree.groups import GroupKey, RollupFlags
 from aurora_mysql.sql.bound_tree.index_searches import TextSearch
 from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
-from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, LongInList, Or, RepeatedOr
+from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, Or, RepeatedOr
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, PythonFunction, Run
 from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.subqueries import Exists, Scalar
@@ -277,7 +277,6 @@ HANDLERS: dict[type, Handler] = {
     CollationKey: _compile_collation_key,
     Comparison: _compile_comparison,
     InList: _compile_in_list,
-    LongInList: _compile_in_list,
     Case: _compile_case,
     RepeatedOr: lambda compiler, expr: compiler.repetitions.compile_test(expr, expr.repetition),
     RepeatedCase: lambda compiler, expr: compiler.repetitions.compile_case(expr),

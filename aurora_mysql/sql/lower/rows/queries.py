@@ -151,14 +151,12 @@ def compile_query(
     fallbacks: Iterable[Expr] = (),
     *,
     locks: Mapping[TableSource, Lock] | None = None,
-    has_packed_lists: bool = False,
 ) -> RowProgram:
     """Return the program of a statement's query. Raises NeedsDuckDB."""
     _check_size(context)
     code = Assembler(parameter_count, context.zone)
     compiler = make_compiler(code, planner, context, fallbacks)
     compiler.locks = locks
-    compiler.has_packed_lists = has_packed_lists
     try:
         _emit_query(
             compiler, query, lambda compile_row: code.emit(instructions.append(RESULT, compile_row())), is_top=True

@@ -32,7 +32,7 @@ from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Restart
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.expression import as_number
-from aurora_mysql.sql.lower.duckdb.parameters import ParamSource, bind_sources
+from aurora_mysql.sql.lower.duckdb.parameters import MISSING_UNITS, ParamSource, bind_sources
 from aurora_mysql.sql.lower.duckdb.rules import make_lowering
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.parse.samples import PackedParams
@@ -52,7 +52,9 @@ class _Query:
     async def __call__(self, run: Run, *operands: Value) -> Value:
         if run.tx is None or (not self.is_final and any(isinstance(one, ZeroDate) for one in operands)):
             raise RestartInDuckDB  # the SQL handles zero dates only if the applier had seen one
-        if isinstance(run.params, PackedParams):
+        if MISSING_UNITS in self.sources and isinstance(run.params, PackedParams):
+            if self.is_final:
+                run.params.refuse()
             raise RestartInDuckDB
         values = bind_sources(self.sources, run.ctx, run.tx, [*run.params, *reversed(operands)])
         warning_count = len(run.ctx.warnings)

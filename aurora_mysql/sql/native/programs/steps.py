@@ -235,7 +235,7 @@ class StepCompiler:
         if typed is None:
             raise NotNativeError(PythonReason.DATA_TYPE)
         reads = self._add_user_variables(statement)
-        cached, params = await planning.plan_any(ctx, replace(typed, typed_variables=reads))
+        cached, params = await planning.plan_any(ctx, replace(typed, typed_variables=reads), folds_lists=False)
         require(not cached.dependencies.uses_temporary, PythonReason.SESSION_STATE)
         self._compiled.dependencies.include(cached.dependencies)
         plan, numbers = cached.plan, [one.number if isinstance(one, _Variable) else None for one in params]

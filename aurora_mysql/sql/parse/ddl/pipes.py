@@ -29,7 +29,7 @@ _SCHEDULE_CLAUSES = word_set("AT EVERY STARTS ENDS")
 def pipes_to_concat(sql: str, *, backslash_escapes: bool) -> str:
     """Return `sql` with a CONCAT call for each chain of ``||``. Raises 1064 for one outside a valid expression."""
     offsets: list[int] = []
-    statement = split(sql, backslash=backslash_escapes, starts=offsets, reads_lists=False)[0]
+    statement = split(sql, backslash=backslash_escapes, starts=offsets)[0]
     cursor = make_cursor([CONCATENATION if token == "||" else token for token in statement.tokens], {})
     try:
         while cursor.symbol != END:

@@ -75,7 +75,7 @@ def _parse_list(cursor: GrammarCursor) -> Node:
 def _try_list_nodes(expression: str) -> list[Node] | None:
     """Return the nodes of an expression, or None for invalid text, which only earlier releases stored."""
     offsets: list[int] = []
-    statements = split(expression, starts=offsets, reads_lists=False)
+    statements = split(expression, starts=offsets)
     tree = try_parse_stored(statements[0].tokens if statements else (), offsets, _parse_list)
     return None if tree is None else list_nodes(tree)
 

@@ -245,7 +245,7 @@ def parse_enclosed_expression(cursor: TokenCursor) -> str:
 def _fold_qualifiers(expression: str) -> str:
     """Return a valid `expression` with the databases and tables before its columns in lower case."""
     offsets: list[int] = []
-    cursor = make_cursor(split(expression, starts=offsets, reads_lists=False)[0].tokens, {})
+    cursor = make_cursor(split(expression, starts=offsets)[0].tokens, {})
     cursor.offsets = offsets
     parts = []
     end = 0

@@ -9,8 +9,9 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+from aurora_mysql.sql.parse.samples import LONG_UNITS
 from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
-from aurora_mysql.sql.parse.tokens.statement import LIST_THRESHOLD, BoundBytes, Statement, parse_number_token
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, parse_number_token
 from aurora_mysql.sql.result import Value
 
 #: The kinds of a lifted hexadecimal literal without and with _binary, and of lifted `BoundBytes`.
@@ -52,7 +53,7 @@ def find_lifted_values(statement: Statement) -> list[tuple[int, int, tuple[str |
                 literal = (kind, match[1] or match[2] or "")
                 found.append((first, at, ("UNHEX", "(", literal, ")")))
     # Thousands of calls would take longer to plan than the constants that they replace.
-    return found if statement.sample is not None or len(found) < LIST_THRESHOLD else []
+    return found if statement.sample is not None or len(found) < LONG_UNITS else []
 
 
 def lift_values(statement: Statement) -> Statement:

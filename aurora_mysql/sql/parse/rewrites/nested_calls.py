@@ -4,9 +4,9 @@
     ((((( ... a ... )))))                               (((a)))
     F(F( ... F(F(F(a, 1), 2), 3) ... , 99), 100)        F(_NESTED(F(F(a, 1), 2), F(_NESTED(), L), N), 100)
 
-L is a list parameter (see :mod:`.list_parameters`) with the literals of levels 3 to 99, or one literal if they are all
-equal. N lists the level numbers. The outermost level is kept for the surrounding expression, and the innermost levels
-determine the type that the others must preserve. If the folded statement is rejected, the original is planned.
+L is a parameter of the kind ``*i`` or ``*s``: a tuple with the literals of levels 3 to 99, or one literal if they are
+all equal. N lists the level numbers. The outermost level is kept for the surrounding expression, and the innermost
+levels determine the type that the others must preserve. If the folded statement is rejected, the original is planned.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 
 from aurora_mysql.sql.parse.rewrites.depth_check import MAX_LEVELS
 from aurora_mysql.sql.parse.tokens.rewriter import Literals, Replacement, TokenRewriter
-from aurora_mysql.sql.parse.tokens.statement import LIST_STATEMENTS, Statement
+from aurora_mysql.sql.parse.tokens.statement import Statement
 
 #: Shallower nesting is left alone, because the text cache and the row store can serve it.
 FOLD_DEPTH_THRESHOLD = 100
@@ -28,6 +28,7 @@ NESTED = "_NESTED"
 _INNER_CALLS, _PARENTHESES = 2, 3
 #: GROUP BY may refer to an inner level, and assignments are evaluated from the syntax tree at run time.
 _PREVENTS_FOLDING = re.compile(r"GROUP\b|:=", re.IGNORECASE)
+_FOLDED_STATEMENTS = frozenset(("SELECT", "WITH", "(", "UPDATE", "DELETE"))
 _BETWEEN_LITERALS = frozenset((",", "-", "NULL", "null"))
 
 
@@ -41,7 +42,7 @@ class FoldedStatement:
 
 def may_be_foldable(statement: Statement) -> bool:
     """Return True if the statement is long enough to fold. This takes constant time."""
-    return len(statement.tokens) > 2 * FOLD_DEPTH_THRESHOLD and statement.type in LIST_STATEMENTS
+    return len(statement.tokens) > 2 * FOLD_DEPTH_THRESHOLD and statement.type in _FOLDED_STATEMENTS
 
 
 def try_fold(statement: Statement, functions: Container[str]) -> FoldedStatement | None:
@@ -138,7 +139,7 @@ class _Folder:
         return count
 
     def _merge_tokens(self, indexes: range) -> Replacement:
-        """Return the token, literal or list parameter that replaces the uniform tokens at `indexes`."""
+        """Return the token, literal or tuple that replaces the uniform tokens at `indexes`."""
         if indexes[0] not in self._literals:
             return self._tokens[indexes[0]]
         kind, value = self._literals[indexes[0]]

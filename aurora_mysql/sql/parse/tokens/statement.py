@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 
 from aurora_mysql.catalog.engine_versions import MYSQL_80, EngineVersion
-from aurora_mysql.core._native import TextRows, find_long_runs, unpack_units
+from aurora_mysql.core._native import TextRows
 from aurora_mysql.core.types import LongStatement
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.samples import Sample
@@ -39,14 +39,11 @@ _ODBC_REPLACEMENTS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", 
 
 #: A decimal of kind d has at most this many digits on each side of the point.
 SHORT_DECIMAL_DIGITS = 10
-#: The limit for a statement that is parsed, which takes about `_BYTES_PER_TOKEN` of memory per token. A list parameter
-#: counts as one token, and uniform INSERT rows count as one row.
+#: The limit for a statement that is parsed, which takes about `_BYTES_PER_TOKEN` of memory per token. A folded
+#: statement counts as its sample.
 MAX_TOKENS = 3_000_000
 _BYTES_PER_TOKEN = 1000
 _MAX_HINT_COMMENTS = 16
-#: A run of this many units is planned as list parameters.
-LIST_THRESHOLD = 1_000
-_COMMA = re.compile(r"\s*,")
 
 
 def too_many_tokens() -> MySQLError:
@@ -74,12 +71,10 @@ def join_with_hints(tokens: list[str]) -> str:
 
 @dataclass(slots=True)
 class Units:
-    """The units that a sample stands for. `folded` is None once the sample's plans have had their attempts."""
+    """The units that a sample stands for."""
 
-    folded: LongStatement | None
+    folded: LongStatement
     read_whole: Callable[[], Awaitable[Statement]]
-    #: The next attempt may pass the packed units to a row program.
-    may_pack: bool = True
 
 
 @dataclass(slots=True)
@@ -90,14 +85,14 @@ class Statement:
         text: the SQL text, for result column names, error messages and the hand-written parsers.
         tokens: the source text of each token.
         literals: token index -> (kind, value). Kinds: s string, i integer that fits a BIGINT, I longer integer,
-            d decimal, D long decimal, f double, p unbound ``?``, ``*i`` and ``*s`` a whole IN list.
-            The kind of a short list has the suffix `parser.SHORT_LIST`.
+            d decimal, D long decimal, f double, p unbound ``?``.
         type: the first word in upper case, such as SELECT.
         bound_positions: the indexes of the tokens that replaced a ``?``.
         numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.
         sample: set if `tokens` have only one row, item or branch of each form.
         rows: the cells of all rows of such an INSERT.
         units: the items, branches or bound rows that the event loop runs with the sample's plan.
+        may_fold: False once the plan of the statement's sample has refused an execution.
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
         written: the text of a stored program's definition as MySQL keeps it, or '' if that is `text`.
         into: the variables to which a stored program assigns this query's row. Its INTO clause has been removed.
@@ -116,6 +111,7 @@ class Statement:
     rows: TextRows | None = None
     sample: Sample | None = field(default=None, kw_only=True)
     units: Units | None = field(default=None, kw_only=True)
+    may_fold: bool = field(default=True, kw_only=True)
     hints: tuple[tuple[int, str], ...] = ()
     numeric_placeholders: frozenset[int] = frozenset()
     written: str = field(default="", kw_only=True)
@@ -134,12 +130,11 @@ def split(
     ansi_quotes: bool = False,
     backslash: bool = True,
     starts: list[int] | None = None,
-    reads_lists: bool = True,
     version: EngineVersion = MYSQL_80,
 ) -> list[Statement]:
     """Return the non-empty statements in `sql`. `starts` receives the token offsets of the first statement.
 
-    With `reads_lists`, the literals of a long IN list become one token. A client's text needs the cluster's `version`.
+    A client's text needs the cluster's `version`.
 
     Raises:
         MySQLError: 1064 for an unterminated string, identifier or comment.
@@ -153,8 +148,6 @@ def split(
     escapes: list[str] = []  # The closing tokens of the open ODBC escapes.
     match = make_matcher(sql, backslash=backslash, ansi_quotes=ansi_quotes)
     has_invalid = has_invalid_bytes(sql)
-
-    lists: dict[int, tuple[int, bytes]] | None = None if reads_lists and not has_invalid else {}
     reads_runs = starts is None and not has_invalid and length <= SLICE_CHARS
 
     #: Edits to the statement's text, such as for version comment markers and invalid bytes.
@@ -202,15 +195,8 @@ def split(
         tokens = current.tokens
         if starts is not None and not statements:
             starts[len(tokens) :] = [start]
-        if len(tokens) > MAX_TOKENS and current.type not in ("INSERT", "REPLACE"):
+        if len(tokens) > MAX_TOKENS and not _may_fold_to_limit(current):
             raise too_many_tokens()
-        if tokens and tokens[-1] == "(" and text[0] in "'0123456789" and _starts_list(current, text):
-            lists = _find_long_lists(sql, backslash=backslash) if lists is None else lists
-            if start in lists and _COMMA.match(sql, offset):
-                offset, values = lists[start]
-                current.literals[len(tokens)] = ("*s" if kind == "string" else "*i", unpack_units(values))
-                tokens.append(sql[start:offset].rstrip())
-                continue
         if kind == "word":
             if text in ("N", "n") and sql.startswith("'", offset):
                 # N'...' is a utf8mb3 string, which needs no special handling.
@@ -276,6 +262,15 @@ def split(
     return statements
 
 
+def _may_fold_to_limit(statement: Statement) -> bool:
+    """Return True if the statement's sample may have at most `MAX_TOKENS`, because the rest are rows or list items."""
+    if statement.type in ("INSERT", "REPLACE"):
+        return True
+    return (
+        statement.type in PARAMETERIZED_STATEMENTS and len(statement.tokens) - 2 * len(statement.literals) < MAX_TOKENS
+    )
+
+
 def _accepts_hints(statement: Statement) -> bool:
     """Return True if a hint comment counts after the statement's last token."""
     tokens = statement.tokens
@@ -283,32 +278,6 @@ def _accepts_hints(statement: Statement) -> bool:
     return has_room and tokens[-1][:8].upper() in ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE")
 
 
-def _find_long_lists(sql: str, *, backslash: bool) -> dict[int, tuple[int, bytes]]:
-    """Return the end and the encoded literals of each long IN list of one form, by its start.
-
-    Tokenizing each literal of an IN list would take longer than running the query.
-    """
-    if len(sql) < 2 * LIST_THRESHOLD:
-        return {}
-    # The core takes each backslash for an escape character.
-    text = encode_in_slices(sql if backslash else sql.replace("\\", " "), "strict")
-    return {
-        start: (end, values)
-        for start, end, _, values in find_long_runs(text, LIST_THRESHOLD)
-        if values and (backslash or sql.find("\\", start, end) < 0)
-    }
-
-
-def _starts_list(statement: Statement, token: str) -> bool:
-    """Return True if `token` is an integer or a string that starts an IN list, which may become a list parameter."""
-    tokens = statement.tokens
-    if len(tokens) < 2 or tokens[-2].upper() != "IN" or statement.type not in LIST_STATEMENTS:
-        return False
-    return token[0] == "'" or (token.isascii() and token.isdigit() and parse_number_token(token)[0] == "i")
-
-
-#: Statement types that may use list parameters. An INSERT's literals are handled as rows instead.
-LIST_STATEMENTS = frozenset(("SELECT", "WITH", "(", "UPDATE", "DELETE"))
 _PROGRAMS = frozenset(("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))
 _OBJECTS = _PROGRAMS | {"TABLE", "VIEW", "USER", "DATABASE", "SCHEMA", "INDEX", "ROLE"}
 

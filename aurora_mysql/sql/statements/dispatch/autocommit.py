@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
-from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -84,8 +84,6 @@ async def run_nested_plan(ctx: SessionContext, tx: Transaction, plan: Plan, para
     before, session.strict = session.strict, _is_strict(plan, ctx)
     try:
         return await plan.run(ctx, tx, params)
-    except StalePlanError:  # nothing was done
-        raise
     except BaseException:
         tx.rollback_to_mark(savepoint)
         raise

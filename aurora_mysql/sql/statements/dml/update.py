@@ -30,6 +30,7 @@ from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.meta_keys import IGNORES, VIEW_CHECKS
 from aurora_mysql.sql.parse.parser import substitute_literals
+from aurora_mysql.sql.parse.samples import PackedParams
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, Value
@@ -109,7 +110,11 @@ class UpdatePlan(SearchedWrite):
 
     def _try_plan_in_query(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Plan | None:
         """Return a plan in which DuckDB computes the values that need Python. A table lock makes that safe."""
-        if self.statement is None or not has_whole_table(tx, self.targets[0].writer.table):
+        if (
+            self.statement is None
+            or isinstance(params, PackedParams)
+            or not has_whole_table(tx, self.targets[0].writer.table)
+        ):
             return None
         plan_ctx = make_runtime_context(self.services, ctx, params)
         try:

@@ -78,12 +78,13 @@ class RowExpression:
             self.pinned = compiled.pinned
         elif self.fast is None and may_query:
             self.pinned = self.literals
+            plan_ctx.pin_units(node)
             if node.find(exp.Query, exp.Anonymous) is not None:
                 # Bind now, so that the statement records privileges for the tables and functions used.
                 query = _build_query(node.copy(), table, [None] * len(table.columns), plan_ctx.ctx)
                 bind_statement(query, _make_nested_context(plan_ctx))
             if any(isinstance(plan_ctx.params[at], tuple) for at in self.literals):
-                plan_ctx.pin_literals(node)  # the syntax tree can't take another list
+                plan_ctx.pin_literals(node)  # the syntax tree can't take the literals of other nested calls
 
     @classmethod
     def try_compile(cls, node: exp.Expression, table: Table, plan_ctx: PlanContext) -> RowExpression | None:

@@ -179,6 +179,7 @@ class _Subquery:
             self._tree.set("with_", with_)
         if isinstance(self._tree, exp.Select) and isinstance(query.find_ancestor(exp.Exists, exp.Select), exp.Exists):
             self._tree.set("limit", self._tree.args.get("limit") or exp.Limit(expression=exp.Literal.number(1)))
+        plan_ctx.pin_units(self._tree)
         self._plan: Plan | None = None
 
     async def __call__(self, run: Run, *outer_values: Value) -> list[Row]:

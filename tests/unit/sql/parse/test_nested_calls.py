@@ -7,7 +7,8 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.functions.registry import FUNCTIONS
-from aurora_mysql.sql.parse.rewrites import list_parameters, nested_calls
+from aurora_mysql.sql.parse import samples
+from aurora_mysql.sql.parse.rewrites import nested_calls
 from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.exhaustive import mark_seeds, mark_variants
 from tests.support.fast_path_session import Session, in_session
@@ -160,7 +161,7 @@ def test_hundreds_of_levels_use_their_own_literals(monkeypatch: pytest.MonkeyPat
 
 
 def test_lists_with_equal_start_stay_distinct(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(list_parameters, "LIST_THRESHOLD", 3)
+    monkeypatch.setattr(samples, "LONG_UNITS", 3)
     one, other = ("CASE id " + "".join(f"WHEN {k} THEN {k * times} " for k in range(4)) + "END" for times in (1, 2))
 
     async def work(session: Session) -> None:

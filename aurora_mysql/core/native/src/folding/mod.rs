@@ -1,10 +1,10 @@
 //! Folds the repeated parts of a statement, so that one plan serves any number of them.
 //!
-//! The rows of VALUES, the items of IN and the branches of CASE are replaced by one of each form. The result is a short,
-//! ordinary statement: the *sample*. `sql/native/folded_statements.py` plans it, after the tokenizer and the parser
-//! have confirmed what this scan has found.
+//! The rows of VALUES, the items of IN and the branches of CASE or UNION are replaced by one of each form. The result
+//! is a short, ordinary statement: the *sample*. Python plans it, after the tokenizer and the parser have confirmed
+//! what this scan has found.
 
-pub mod long_runs;
+mod chains;
 mod runs;
 
 use bumpalo::Bump;
@@ -14,7 +14,8 @@ use crate::transaction::MAX_ENDED_ROWS;
 use crate::values::Value;
 use crate::values::text::split_while;
 use crate::wire::literals::{Query, is_end, skip_comments};
-use runs::{Run, RunKind};
+pub use runs::Run;
+use runs::RunKind;
 
 /// Separates the parts of a key. It occurs in no key of a `Query`.
 const SEPARATOR: u8 = 0xfe;
@@ -30,16 +31,44 @@ pub struct Limits {
     units: usize,
     /// The packed values of all runs.
     values: usize,
+    /// The forms of one run.
+    forms: usize,
     /// The branches of UNION are folded if they read information_schema, whose rows only the event loop has.
     folds_unions: bool,
+    /// A run with this many units is *long*. Chains of OR or AND, and unions of constants, are folded only then.
+    long_units: usize,
+    /// Only long runs are folded, but also in select lists and in the query of INSERT.
+    is_only_long: bool,
 }
 
 impl Limits {
     /// A native session would start a larger statement in vain.
-    pub const SESSION: Self = Self { written_units: MAX_ENDED_ROWS, units: 4_000, values: 60_000, folds_unions: false };
-    /// More values would exceed the memory of an execution.
-    pub const EVENT_LOOP: Self =
-        Self { written_units: usize::MAX, units: usize::MAX, values: 1_200_000, folds_unions: true };
+    pub const SESSION: Self = Self {
+        written_units: MAX_ENDED_ROWS,
+        units: 4_000,
+        values: 60_000,
+        forms: 32,
+        folds_unions: false,
+        long_units: usize::MAX,
+        is_only_long: false,
+    };
+
+    /// The event loop can give any number of units to DuckDB.
+    pub fn for_event_loop(long_units: usize, is_only_long: bool) -> Self {
+        Self {
+            written_units: usize::MAX,
+            units: usize::MAX,
+            values: usize::MAX,
+            forms: if is_only_long { 256 } else { Self::SESSION.forms },
+            folds_unions: !is_only_long,
+            long_units,
+            is_only_long,
+        }
+    }
+
+    fn folds_long_runs(self) -> bool {
+        self.long_units < usize::MAX
+    }
 }
 
 pub struct Folded<'a> {
@@ -88,11 +117,13 @@ impl<'a> Folded<'a> {
 pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, limits: Limits, arena: &'a Bump) -> Option<Folded<'a>> {
     let mut folder = Folder { rest: skip_comments(sql).trim_ascii_start(), limits, ..Folder::default() };
     folder.query.bound = bound.unwrap_or_default();
+    folder.query.reads_unsigned = limits.folds_long_runs();
     folder.layout.extend([SEPARATOR, bound.is_some().into()]);
     let (verb, mut runs, mut values) = (split_while(folder.rest, u8::is_ascii_alphabetic).0, Vec::new(), None);
-    if is_one_of(verb, &["INSERT", "REPLACE"]) {
+    if is_one_of(verb, &["INSERT", "REPLACE"]) && !limits.is_only_long {
+        folder.query.reads_unsigned = false;
         values = Some(folder.fold_rows()?);
-    } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) {
+    } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) || limits.is_only_long {
         if is_one_of(verb, &["UPDATE", "DELETE"]) {
             folder.limits.units = limits.written_units;
             folder.limits.folds_unions = false;
@@ -104,7 +135,8 @@ pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, limits: Limits, a
     folder.bound.extend_from_slice(folder.query.bound);
     folder.sample.extend_from_slice(folder.rest);
     let (sample, bound) = (&*arena.alloc_slice_copy(&folder.sample), &*arena.alloc_slice_copy(&folder.bound));
-    let query = Query::parse_bound(sample, bound).filter(|it| it.bound.is_empty() && it.key.len() <= MAX_KEY_BYTES)?;
+    let query = folder.query.with_bound(bound).read_all(sample);
+    let query = query.filter(|it| it.bound.is_empty() && it.key.len() <= MAX_KEY_BYTES)?;
     let (literals, key): (Vec<_>, _) = (query.copy_values(arena).collect(), [&query.key[..], &folder.layout].concat());
     let has_unusual_spelling = folder.has_unusual_spelling;
     (literals.len() == folder.count_literals()).then_some(Folded {
@@ -133,6 +165,8 @@ struct Folder<'a> {
     /// Tells apart the statements that have the same sample.
     layout: Vec<u8>,
     is_too_large: bool,
+    /// The length of the text after the last chain or UNION that was too short to fold.
+    after_short_run: Option<usize>,
     has_unusual_spelling: bool,
 }
 
@@ -150,8 +184,9 @@ impl<'a> Folder<'a> {
         (self.query.key.len() <= MAX_KEY_BYTES).then_some(token)
     }
 
-    fn is_at_end(&self) -> bool {
-        matches!(self.rest, [] | [b';' | b'/' | b'-' | b'#', ..]) && is_end(self.rest)
+    /// Returns true within a run that was too short to fold. An attempt at each of its units would take quadratic time.
+    fn is_in_short_run(&self) -> bool {
+        self.after_short_run.is_some_and(|length| self.rest.len() > length)
     }
 
     fn fold_rows(&mut self) -> Option<ValuesList<'a>> {
@@ -168,19 +203,22 @@ impl<'a> Folder<'a> {
         self.bound.extend_from_slice(&list.sample_bound);
         // An INSERT of one row has a digest of its own.
         self.layout.push((list.rows.len() > 1).into());
-        while !self.is_at_end() {
+        while !is_at_end(self.rest) {
             self.copy_token()?;
         }
         Some(list)
     }
 
-    /// Folds the lists and the branches, apart from those of a select list, which name its columns.
+    /// Folds the lists, the branches and the chains.
+    ///
+    /// A select list names its columns, so a sample with a run in it needs the whole statement's text as well.
     fn fold_runs(&mut self, arena: &'a Bump) -> Option<Vec<Run<'a>>> {
         let (mut runs, mut previous, mut depth) = (Vec::new(), &b""[..], 0);
         // The depth of the outermost select list around the token, and whether a CASE awaits its first branch.
         let (mut select_depth, mut is_in_case) = (None, false);
-        while !self.is_at_end() {
+        while !is_at_end(self.rest) {
             let (token, mut kind) = (self.copy_token()?, None);
+            let run_count = runs.len();
             match token {
                 [space] if space.is_ascii_whitespace() => continue,
                 b"(" => (depth, kind) = (depth + 1, is_one_of(previous, &["IN"]).then_some(RunKind::Items)),
@@ -189,20 +227,46 @@ impl<'a> Folder<'a> {
                 _ if is_one_of(token, &["FROM"]) => select_depth = select_depth.filter(|&outer| outer < depth),
                 _ if is_one_of(token, &["CASE"]) => is_in_case = true,
                 _ if is_one_of(token, &["WHEN"]) => kind = std::mem::take(&mut is_in_case).then_some(RunKind::Branches),
-                _ if is_one_of(token, &["UNION"]) && self.limits.folds_unions && select_depth.is_none() => {
-                    runs.extend(self.try_fold_union(arena));
+                _ if is_one_of(token, &["UNION"]) => {
+                    select_depth = select_depth.filter(|&outer| outer < depth);
+                    runs.extend(self.try_fold_union(select_depth.is_some(), arena));
                 }
                 _ => {}
             }
             self.has_unusual_spelling |= std::mem::take(&mut self.query.has_unusual_spelling) && select_depth.is_some();
-            runs.extend(kind.filter(|_| select_depth.is_none()).and_then(|kind| self.try_fold_run(kind, arena)));
-            if self.is_too_large {
+            let must_be_long = select_depth.is_some() || self.limits.is_only_long;
+            match kind {
+                Some(kind) if !must_be_long => runs.extend(self.try_fold_run(kind, 2, arena)),
+                _ if !self.limits.folds_long_runs() => {}
+                Some(kind) => runs.extend(self.try_fold_run(kind, self.limits.long_units, arena)),
+                None => runs.extend(self.try_fold_chain_after(token, arena)),
+            }
+            let names_column = select_depth.is_some() && runs.len() > run_count;
+            if self.is_too_large || (names_column && !self.limits.is_only_long) {
                 return None;
             }
             previous = token;
         }
         Some(runs)
     }
+
+    fn try_fold_chain_after(&mut self, token: &[u8], arena: &'a Bump) -> Option<Run<'a>> {
+        if self.is_in_short_run() {
+            None
+        } else if is_one_of(token, &["(", "WHERE", "ON", "HAVING", "OR"]) {
+            let chain = self.try_fold_chain(RunKind::OrTerms, false, arena);
+            chain.or_else(|| self.try_fold_chain(RunKind::AndTerms, false, arena))
+        } else if is_one_of(token, &["AND"]) {
+            self.try_fold_chain(RunKind::AndTerms, true, arena)
+        } else {
+            None
+        }
+    }
+}
+
+#[inline]
+fn is_at_end(text: &[u8]) -> bool {
+    matches!(text, [] | [b';' | b'/' | b'-' | b'#', ..]) && is_end(text)
 }
 
 #[inline]

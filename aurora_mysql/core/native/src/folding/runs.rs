@@ -4,12 +4,11 @@
 
 use bumpalo::Bump;
 
-use super::{Folder, SEPARATOR, is_one_of};
+use super::{Folder, SEPARATOR, is_at_end, is_one_of};
 use crate::values::Value;
 use crate::wire::literal_kinds::measure;
 use crate::wire::literals::Query;
 
-const MAX_FORMS: usize = 32;
 const MAX_UNIT_TOKENS: usize = 200;
 pub const MAX_QUERY_BYTES: usize = 4096;
 const MIN_QUERIES: usize = 3;
@@ -18,7 +17,6 @@ const MIN_QUERIES: usize = 3;
 pub enum RunKind {
     Items,
     Branches,
-    Queries,
     OrTerms,
     AndTerms,
 }
@@ -28,7 +26,6 @@ impl RunKind {
         match self {
             Self::Items => ",",
             Self::Branches => "WHEN",
-            Self::Queries => "UNION",
             Self::OrTerms => "OR",
             Self::AndTerms => "AND",
         }
@@ -39,11 +36,10 @@ impl RunKind {
         match self {
             Self::Items => is_one_of(token, &[",", ")"]),
             Self::Branches => is_one_of(token, &["WHEN", "ELSE", "END"]),
-            Self::Queries => is_one_of(token, &["UNION", ")", "ORDER"]),
-            Self::OrTerms => {
-                is_one_of(token, &["OR", "THEN", "GROUP", "HAVING", "LIMIT", "FOR", "LOCK"])
-                    || Self::Queries.ends_at(token)
-            }
+            Self::OrTerms => is_one_of(
+                token,
+                &["OR", ")", "THEN", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "FOR", "LOCK", "UNION"],
+            ),
             Self::AndTerms => is_one_of(token, &["AND", "XOR"]) || Self::OrTerms.ends_at(token),
         }
     }
@@ -52,16 +48,23 @@ impl RunKind {
 pub struct Run<'a> {
     /// The position among the sample's literals at which each of its units starts, and at which the last one ends.
     pub starts: Vec<usize>,
+    /// The forms that have units. The sample has a second item of an IN list's only form.
+    pub form_count: usize,
     /// The literals of each unit, and the number of the sample's unit that has its form.
-    units: Vec<(usize, &'a [Value<'a>])>,
+    pub(super) units: Vec<(usize, &'a [Value<'a>])>,
     /// The most literals of a unit.
-    width: usize,
+    pub(super) width: usize,
 }
 
 impl<'a> Run<'a> {
     /// Returns each literal with the position of its counterpart in the sample.
     pub fn list_literals(&self) -> impl Iterator<Item = (usize, Value<'a>)> {
         self.units.iter().flat_map(|&(form, literals)| (self.starts[form]..).zip(literals.iter().copied()))
+    }
+
+    /// Returns the fields of `Run` in `core/types.py`.
+    pub fn describe(&self) -> (Vec<usize>, usize, usize) {
+        (self.starts.clone(), self.form_count, self.units.len())
     }
 
     pub fn count_packed_values(&self) -> usize {
@@ -80,34 +83,32 @@ impl<'a> Run<'a> {
 }
 
 /// The first unit that has a key.
-struct Form<'a> {
-    key: Vec<u8>,
-    text: &'a [u8],
-    bound: &'a [Value<'a>],
-    literal_count: usize,
+pub(super) struct Form<'a> {
+    pub key: Vec<u8>,
+    pub text: &'a [u8],
+    pub bound: &'a [Value<'a>],
+    pub literal_count: usize,
 }
 
 impl<'a> Folder<'a> {
     /// Folds the run that follows its opening parenthesis or its first WHEN. Returns `None` without reading it.
-    pub(super) fn try_fold_run(&mut self, kind: RunKind, arena: &'a Bump) -> Option<Run<'a>> {
-        let (mut rest, mut shape, mut forms, mut units) = (self.rest, Query::default(), Vec::<Form>::new(), Vec::new());
+    pub(super) fn try_fold_run(&mut self, kind: RunKind, min_units: usize, arena: &'a Bump) -> Option<Run<'a>> {
+        let (mut rest, mut forms, mut units) = (self.rest, Vec::<Form>::new(), Vec::new());
         let separator = kind.get_separator();
         let mut width = 0;
-        shape.bound = self.query.bound;
+        let mut shape = self.query.with_bound(self.query.bound);
         loop {
             let bound = shape.bound;
             rest = rest.trim_ascii_start();
             let (length, end) = read_unit(&mut shape, rest, kind)?;
             let (text, literals) = (rest.split_off(..length)?, &*arena.alloc_slice_fill_iter(shape.copy_values(arena)));
-            // The type of a decimal has its numbers of digits.
-            let sizes = literals.iter().filter(|it| matches!(it, Value::Decimal(_))).filter_map(|&it| measure(it));
-            sizes.for_each(|(whole, scale)| shape.key.extend([SEPARATOR, whole as u8, scale as u8]));
+            add_decimal_sizes(&mut shape);
             let form = forms.iter().position(|form| form.key == shape.key).unwrap_or_else(|| {
                 let bound = &bound[..bound.len() - shape.bound.len()];
                 forms.push(Form { key: shape.key.clone(), text, bound, literal_count: literals.len() });
                 forms.len() - 1
             });
-            units.push((Some(form).filter(|&form| form < MAX_FORMS)?, literals));
+            units.push((Some(form).filter(|&form| form < self.limits.forms)?, literals));
             width = width.max(literals.len());
             if units.len() > self.limits.units || units.len() * (width + 1) > self.limits.values {
                 self.is_too_large = true;
@@ -118,7 +119,7 @@ impl<'a> Folder<'a> {
             }
             rest = &rest[end.len()..];
         }
-        if units.len() < 2 || width == 0 {
+        if units.len() < min_units || width == 0 {
             return None;
         }
         self.limits.values -= units.len() * (width + 1);
@@ -131,14 +132,23 @@ impl<'a> Folder<'a> {
         // IN with one item would be planned as an equality.
         order.extend((order.len() == 1 && kind == RunKind::Items).then_some(0));
         (self.rest, self.query.bound) = (rest, shape.bound);
-        Some(Run { starts: self.add_forms(order.iter().map(|&at| &forms[at]), separator), units, width })
+        let starts = self.add_forms(order.iter().map(|&at| &forms[at]), separator);
+        Some(Run { starts, form_count: forms.len(), units, width })
     }
 
     /// Folds the branches that follow UNION, as far as they have one form. Returns `None` without reading them.
-    pub(super) fn try_fold_union(&mut self, arena: &'a Bump) -> Option<Run<'a>> {
-        let mut shape = Query::default();
-        shape.bound = self.query.bound;
-        let (text, mut rest) = self.rest.split_at(read_catalog_query(&mut shape, self.rest)?);
+    pub(super) fn try_fold_union(&mut self, is_in_select_list: bool, arena: &'a Bump) -> Option<Run<'a>> {
+        if !self.limits.folds_long_runs() || self.is_in_short_run() {
+            return None;
+        }
+        let mut shape = self.query.with_bound(self.query.bound);
+        let (length, source) = read_branch(&mut shape, self.rest)?;
+        let min_units = match source {
+            BranchSource::Constants => self.limits.long_units,
+            BranchSource::Catalog if self.limits.folds_unions && !is_in_select_list => MIN_QUERIES,
+            BranchSource::Catalog => return None,
+        };
+        let (text, mut rest) = self.rest.split_at(length);
         let mut unread = shape.bound;
         let bound = &self.query.bound[..self.query.bound.len() - unread.len()];
         let width = shape.iter_values().len();
@@ -146,28 +156,24 @@ impl<'a> Folder<'a> {
         let mut units = vec![(0, &*arena.alloc_slice_fill_iter(shape.copy_values(arena)))];
         while let Some((word, next)) = rest.split_at_checked("UNION".len())
             && is_one_of(word, &["UNION"])
-            && let Some(length) = read_catalog_query(&mut shape, next)
+            && let Some((length, _)) = read_branch(&mut shape, next)
             && shape.key == form.key
         {
             units.push((0, &*arena.alloc_slice_fill_iter(shape.copy_values(arena))));
             rest = &next[length..];
             unread = shape.bound;
-            if units.len() * (width + 1) > self.limits.values {
-                self.is_too_large = true;
-                return None;
-            }
         }
-        if units.len() < MIN_QUERIES || width == 0 {
+        if units.len() < min_units || width == 0 {
+            self.after_short_run = Some(rest.len()).filter(|_| source == BranchSource::Constants);
             return None;
         }
-        self.limits.values -= units.len() * (width + 1);
         self.rest = rest;
         self.query.bound = unread;
-        Some(Run { starts: self.add_forms([&form].into_iter(), ""), units, width })
+        Some(Run { starts: self.add_forms([&form].into_iter(), ""), form_count: 1, units, width })
     }
 
     /// Adds a unit of each form to the sample, and returns `Run::starts`.
-    fn add_forms<'f>(&mut self, forms: impl Iterator<Item = &'f Form<'a>>, separator: &str) -> Vec<usize>
+    pub(super) fn add_forms<'f>(&mut self, forms: impl Iterator<Item = &'f Form<'a>>, separator: &str) -> Vec<usize>
     where
         'a: 'f,
     {
@@ -185,12 +191,21 @@ impl<'a> Folder<'a> {
     }
 }
 
-/// Reads a branch of UNION into `shape`, and returns its length if it is one plain SELECT from information_schema.
-fn read_catalog_query<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<usize> {
+#[derive(Clone, Copy, PartialEq)]
+enum BranchSource {
+    /// The branch has no clause but its select list.
+    Constants,
+    /// The branch reads information_schema.
+    Catalog,
+}
+
+/// Reads a branch of UNION into `shape`, and returns its length if it is one plain SELECT that may be folded.
+fn read_branch<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<(usize, BranchSource)> {
     let mut length = 0;
     let mut depth = 0;
     let mut selects = 0;
     let mut reads_catalog = false;
+    let mut has_clauses = false;
     shape.clear();
     while !matches!(text[length..], [] | [b';', ..]) {
         let key_length = shape.key.len();
@@ -208,6 +223,7 @@ fn read_catalog_query<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<usize
             _ if is_one_of(token, &["IN", "CASE", "UNION", "INTERSECT", "EXCEPT", "ORDER", "LIMIT"]) => return None,
             _ if is_one_of(token, &["INTO", "FOR", "LOCK"]) => return None,
             _ if is_one_of(token, &["SELECT"]) => selects += 1,
+            _ if is_one_of(token, &["FROM", "WHERE", "GROUP", "HAVING", "WINDOW"]) => has_clauses = true,
             _ => {
                 let mut names = token.split(|byte| b".`".contains(byte));
                 reads_catalog |= names.any(|name| is_one_of(name, &["information_schema"]));
@@ -216,7 +232,16 @@ fn read_catalog_query<'a>(shape: &mut Query<'a>, text: &'a [u8]) -> Option<usize
         length += token.len();
     }
     shape.key.truncate(shape.key.trim_ascii_end().len());
-    (reads_catalog && selects == 1).then_some(length)
+    add_decimal_sizes(shape);
+    let source = if has_clauses { reads_catalog.then_some(BranchSource::Catalog)? } else { BranchSource::Constants };
+    (selects == 1).then_some((length, source))
+}
+
+/// Adds the numbers of digits of the decimals to the key, because their types have those.
+fn add_decimal_sizes(shape: &mut Query) {
+    let decimals = shape.iter_values().filter(|value| matches!(value, Value::Decimal(_)));
+    let sizes: Vec<_> = decimals.filter_map(measure).collect();
+    sizes.into_iter().for_each(|(whole, scale)| shape.key.extend([SEPARATOR, whole as u8, scale as u8]));
 }
 
 /// Reads a unit into `shape`. Returns its length, and the token that ends it.
@@ -226,10 +251,11 @@ pub fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Op
     shape.key.push(b'('); // A hexadecimal literal may start the unit.
     for _ in 0..MAX_UNIT_TOKENS {
         let (rest, key_length) = (&text[length..], shape.key.len());
-        let token = rest.get(..shape.read_token(rest)?)?;
+        let ends_chain = matches!(kind, RunKind::OrTerms | RunKind::AndTerms) && is_at_end(rest);
+        let token = if ends_chain { &[] } else { rest.get(..shape.read_token(rest)?)? };
         match token {
             [b'0'..=b'9' | b'\'', ..] | b" " => {}
-            _ if depth == 0 && kind.ends_at(token) => {
+            _ if depth == 0 && (ends_chain || kind.ends_at(token)) => {
                 shape.key.truncate(shape.key[..key_length].trim_ascii_end().len());
                 return (length > 0).then_some((length, token));
             }
@@ -237,8 +263,7 @@ pub fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Op
             b")" => depth = depth.checked_sub(1)?,
             [b'#', ..] | [b'-', b'-', ..] | [b'/', b'*', ..] => return None,
             // The planner finds a run as the nearest IN or CASE around its literals.
-            _ if is_one_of(token, &["IN", "CASE"]) => return None,
-            _ if is_one_of(token, &["SELECT"]) && kind != RunKind::Queries => return None,
+            _ if is_one_of(token, &["IN", "CASE", "SELECT"]) => return None,
             _ => {}
         }
         length += token.len();

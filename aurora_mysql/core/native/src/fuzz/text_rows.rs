@@ -46,6 +46,22 @@ fn folded_statements() {
 }
 
 #[test]
+fn folded_chains_and_unions() {
+    let samples: [&[u8]; 3] = [
+        b"SELECT a FROM t WHERE (t.a = 1 AND `b` . c = ?) OR (t.a = 2 AND `b` . c = ?) OR (t.a = 3 AND `b` . c = 4)",
+        b"DELETE FROM t WHERE b BETWEEN ? AND a <> 1 AND a <> 'x' AND a <> 'y' AND a <> 'z' AND ? -- c",
+        b"SELECT a IN (18446744073709551615, ?, ?) UNION ALL SELECT 1.5, 'a' UNION ALL SELECT 2.5, 'b' LIMIT 1",
+    ];
+    for is_only_long in [false, true] {
+        run(&samples, 20_000, |text| {
+            let (arena, limits) = (bumpalo::Bump::new(), Limits::for_event_loop(2, is_only_long));
+            let Some(folded) = fold(text, Some(&[Value::Int(-1), Value::Int(-2)]), limits, &arena) else { return };
+            assert!(folded.test_literals(|at, _| at < folded.literals.len()));
+        });
+    }
+}
+
+#[test]
 fn lines_do_not_depend_on_blocks() {
     let samples = ["a,\\N\n\"b\"\"\\\",\",NULL\n\"open", "(a,:,é)é:x(1,\n2,:,\\"];
     let clauses =

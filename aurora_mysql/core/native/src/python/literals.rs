@@ -15,7 +15,7 @@ use super::statement::StatementCache;
 use super::text_rows::{TextRows, run_contained};
 use crate::collation::has_only_bytes_up_to;
 use crate::exec::cost::estimate_list_work;
-use crate::folding::{Limits, fold, long_runs};
+use crate::folding::{Limits, Run, fold};
 use crate::values::temporal::format_time;
 use crate::values::{Value, Values, encode_values, is_utf8};
 use crate::wire::literal_kinds::{classify, measure};
@@ -54,7 +54,7 @@ pub fn fold_statement<'py>(
     let arena = Bump::new();
     let Some(folded) = contain(py, || fold(sql, bound.as_deref(), Limits::SESSION, &arena))? else { return Ok(None) };
     let convert = |values: &[Value]| values.iter().map(|&value| to_object(py, value)).collect::<PyResult<Vec<_>>>();
-    let runs: Vec<_> = folded.runs.iter().map(|run| &run.starts).collect();
+    let runs: Vec<_> = folded.runs.iter().map(Run::describe).collect();
     let is_compiled = cache.is_some_and(|cache| cache.0.find_folded(&folded).is_some());
     let (key, sample) = (PyBytes::new(py, &folded.key), decode_sql(py, folded.sample)?);
     let (bound, literals) = (convert(folded.bound)?, convert(&folded.literals)?);
@@ -67,7 +67,7 @@ struct LongStatement {
     sample: Vec<u8>,
     bound: Vec<u8>,
     literals: Vec<u8>,
-    runs: Vec<Vec<usize>>,
+    runs: Vec<(Vec<usize>, usize, usize)>,
     packed: Vec<Vec<u8>>,
     varying: BTreeSet<usize>,
     varying_in_size: BTreeSet<usize>,
@@ -75,7 +75,7 @@ struct LongStatement {
     rows: Option<(TextRows, (usize, usize, usize))>,
 }
 
-fn read_long_statement(sql: &[u8], values: Option<&[u8]>, max_byte: u8) -> Option<LongStatement> {
+fn read_long_statement(sql: &[u8], values: Option<&[u8]>, max_byte: u8, limits: Limits) -> Option<LongStatement> {
     let arena = Bump::new();
     // `sql/parse/bound_values.py` binds a TIME as this string.
     let spell_time = |value| match value {
@@ -89,7 +89,7 @@ fn read_long_statement(sql: &[u8], values: Option<&[u8]>, max_byte: u8) -> Optio
         Value::Text(text) => is_utf8(text) && has_only_bytes_up_to(text, max_byte),
         _ => true,
     };
-    let folded = fold(sql, bound.as_deref(), Limits::EVENT_LOOP, &arena).filter(|it| it.test_literals(is_valid))?;
+    let folded = fold(sql, bound.as_deref(), limits, &arena).filter(|it| it.test_literals(is_valid))?;
     let (mut varying, mut varying_in_size) = (BTreeSet::new(), BTreeSet::new());
     for (at, value) in folded.runs.iter().flat_map(|run| run.list_literals()) {
         if !varying_in_size.contains(&at) && !folded.literals[at].is_identical(&value) {
@@ -103,7 +103,7 @@ fn read_long_statement(sql: &[u8], values: Option<&[u8]>, max_byte: u8) -> Optio
         sample: folded.sample.to_vec(),
         bound: encode_values(folded.bound),
         literals: encode_values(&folded.literals),
-        runs: folded.runs.into_iter().map(|run| run.starts).collect(),
+        runs: folded.runs.iter().map(Run::describe).collect(),
         list_work: estimate_list_work(value_count, packed.iter().map(Vec::len).sum()),
         packed,
         varying,
@@ -118,33 +118,18 @@ pub fn fold_long_statement<'py>(
     sql: &[u8],
     values: Option<Bound<'py, PyTuple>>,
     max_byte: u8,
+    long_units: usize,
+    is_only_long: bool,
 ) -> PyResult<Option<Bound<'py, PyTuple>>> {
     let row = values.as_ref().map(encode_row).transpose()?;
     let size_bytes = sql.len() + row.as_ref().map_or(0, Vec::len);
-    let found = run_contained(py, size_bytes, || read_long_statement(sql, row.as_deref(), max_byte))?;
+    let limits = Limits::for_event_loop(long_units, is_only_long);
+    let found = run_contained(py, size_bytes, || read_long_statement(sql, row.as_deref(), max_byte, limits))?;
     let Some(it) = found else { return Ok(None) };
     let (sample, bound, literals) =
         (decode_sql(py, &it.sample)?, to_tuple(py, Values(&it.bound))?, to_tuple(py, Values(&it.literals))?);
     let fields = (sample, bound, literals, it.runs, it.packed, it.varying, it.varying_in_size, it.list_work, it.rows);
     fields.into_pyobject(py).map(Some)
-}
-
-/// The start and the end of a run in characters, its number of units, and its literals.
-type LongRun = (usize, usize, usize, Option<Vec<u8>>);
-
-#[pyfunction]
-pub fn find_long_runs(py: Python<'_>, sql: &[u8], min_units: usize) -> PyResult<Vec<LongRun>> {
-    run_contained(py, sql.len(), || {
-        let mut unread = 0;
-        let mut chars = 0;
-        let mut count_chars = |end: usize| {
-            chars += sql[unread..end].iter().filter(|byte| !matches!(byte, 0x80..0xc0)).count();
-            unread = end;
-            chars
-        };
-        let runs = long_runs::find_long_runs(sql, min_units).into_iter();
-        runs.map(|run| (count_chars(run.span.start), count_chars(run.span.end), run.unit_count, run.literals)).collect()
-    })
 }
 
 #[pyfunction]

@@ -83,9 +83,7 @@ mod _native {
         frame::Frame,
         full_text::{TextQuery, Tokenizer},
         install::{InstalledRecords, Installer},
-        literals::{
-            find_long_runs, fold_long_statement, fold_statement, read_plain_parameters, split_literals, unpack_units,
-        },
+        literals::{fold_long_statement, fold_statement, read_plain_parameters, split_literals, unpack_units},
         locks::{Locks, list_lock_modes},
         page_waits::{MissedPages, call_without_waiting},
         plan::{Plan, Program},

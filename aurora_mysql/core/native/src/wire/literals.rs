@@ -34,6 +34,8 @@ pub struct Query<'a> {
     literals: Vec<Literal<'a>>,
     /// The values of the placeholders that have not been read yet.
     pub bound: &'a [Value<'a>],
+    /// An integer that only a BIGINT UNSIGNED can hold is a literal too, instead of a part of the key.
+    pub reads_unsigned: bool,
 }
 
 impl<'a> Query<'a> {
@@ -44,7 +46,17 @@ impl<'a> Query<'a> {
 
     /// Splits a text that has a placeholder for each of the `bound` values.
     pub fn parse_bound(sql: &'a [u8], bound: &'a [Value<'a>]) -> Option<Self> {
-        let mut query = Self { key: Vec::with_capacity(sql.len()), bound, ..Self::default() };
+        Self { bound, ..Self::default() }.read_all(sql)
+    }
+
+    /// Returns an empty query that reads literals as this one does.
+    pub fn with_bound(&self, bound: &'a [Value<'a>]) -> Self {
+        Self { bound, reads_unsigned: self.reads_unsigned, ..Self::default() }
+    }
+
+    /// Splits a whole statement into an empty query.
+    pub fn read_all(self, sql: &'a [u8]) -> Option<Self> {
+        let mut query = Self { key: Vec::with_capacity(sql.len()), ..self };
         let mut rest = skip_comments(sql);
         let (first_word, after) = split_while(rest, u8::is_ascii_alphabetic);
         let code = skip_comments(after);
@@ -200,7 +212,10 @@ impl<'a> Query<'a> {
                 }
                 None
             }
-            (_, []) => parse::<i64>(whole).map(|number| (b'i', Value::Int(number.into()))),
+            (_, []) => match parse::<i64>(whole) {
+                Some(number) => Some((b'i', Value::Int(number.into()))),
+                None => parse::<u64>(whole).filter(|_| self.reads_unsigned).map(|big| (b'I', Value::Int(big.into()))),
+            },
             (_, [b'.', digits @ ..]) if !digits.is_empty() && is_fraction(digits) => {
                 let kind = if whole.len().max(digits.len()) <= SHORT_DECIMAL_DIGITS { b'd' } else { b'D' };
                 (whole.len() <= MAX_INTEGER_DIGITS).then_some((kind, Value::Decimal(word)))

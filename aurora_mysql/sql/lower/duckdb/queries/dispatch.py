@@ -27,6 +27,7 @@ from aurora_mysql.sql.lower.duckdb.queries import set_operations
 from aurora_mysql.sql.lower.duckdb.queries.order import lower_sorted_query
 from aurora_mysql.sql.lower.duckdb.queries.recursion import lower_recursion
 from aurora_mysql.sql.lower.duckdb.queries.select import lower_select
+from aurora_mysql.sql.lower.duckdb.repetitions import lower_repeated_query
 
 
 def lower_query(lowering: Lowering, query: Query) -> QuerySql:
@@ -68,7 +69,7 @@ _RULES: dict[type[Query], Callable[[Lowering, Any], QuerySql]] = {
     FilledQuery: _lower_filled,
     RegisteredQuery: _lower_filled,
     ConvertedQuery: lambda lowering, query: set_operations.lower_branch(lowering, query, query.columns),
-    RepeatedQuery: lambda lowering, query: lowering.lower_query(query.branch),
+    RepeatedQuery: lower_repeated_query,
     BoundValues: set_operations.lower_values,
     SetOperation: set_operations.lower_set_operation,
     DerivedUnion: set_operations.lower_derived_union,

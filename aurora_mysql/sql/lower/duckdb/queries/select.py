@@ -25,7 +25,7 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import (
 )
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
 from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
-from aurora_mysql.sql.lower.duckdb.lowering import SUBQUERY_NODES, Lowering
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import BlockSql, ColumnSql, QuerySql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
 from aurora_mysql.sql.lower.duckdb.queries.order import (
@@ -215,7 +215,9 @@ class _SelectWriter:
         is_plain = select.is_top and not select.groups
         if len(self._items) <= _MAX_SORTED_COLUMNS or not is_plain or not isinstance(table, TableSource):
             return ""
-        if any(isinstance(part, (BoundWindow, *SUBQUERY_NODES)) for e in select.written_items for part in e.walk()):
+        if any(isinstance(part, BoundWindow) for e in select.written_items for part in e.walk()):
+            return ""
+        if any(self._lowering.lower(e).facts.has_subquery for e in select.written_items):
             return ""
         if any(isinstance(term.key, int) and get_written(select.items[term.key - 1]).origin is None for term in terms):
             return ""

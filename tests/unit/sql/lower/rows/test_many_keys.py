@@ -9,13 +9,13 @@ import pytest
 
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.parse.rewrites import list_parameters
+from aurora_mysql.sql.parse import samples
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session
 
 
 def test_long_key_lists_find_their_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(list_parameters, "LIST_THRESHOLD", 3)
+    monkeypatch.setattr(samples, "LONG_UNITS", 3)
 
     async def work(schema: SchemaSession) -> None:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
