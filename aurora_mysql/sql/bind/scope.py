@@ -94,7 +94,6 @@ class Scope:
 
     #: The scope of the enclosing query.
     parent: Scope | None = None
-    database: str = ""
     relations: list[Relation] = field(default_factory=list)
     #: The columns that ``*`` expands to.
     star: list[RelationColumn] = field(default_factory=list)

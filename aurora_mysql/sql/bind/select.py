@@ -15,8 +15,8 @@ from aurora_mysql.sql.bind.clauses.row_order import ORDERED_AGGREGATES, bind_sel
 from aurora_mysql.sql.bind.clauses.select_list import bind_items, list_entries
 from aurora_mysql.sql.bind.clauses.shown_items import select_shown_texts
 from aurora_mysql.sql.bind.columns import bind_stored_column
-from aurora_mysql.sql.bind.named_windows import define_windows
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS, bind_instants
+from aurora_mysql.sql.bind.operations.windows import define_windows
 from aurora_mysql.sql.bind.output import COMPARED, COUNTED_LIMITS, MERGED, NAMELESS, bind_item, describe_item
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.scope import Grouping, Scope
@@ -40,7 +40,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
         raise unsupported(clause.upper())
     if not node.expressions:
         raise mysql_error(ER.PARSE_ERROR, "FROM", 1)
-    binder, context, scope = queries.binder, queries.context, Scope(parent=parent, database=queries.database)
+    binder, context, scope = queries.binder, queries.context, Scope(parent=parent)
     state, is_distinct = binder.state if node is queries.top else None, node.args.get("distinct") is not None
     _bind_from(queries, node, scope)
     if state is not None:

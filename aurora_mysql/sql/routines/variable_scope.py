@@ -1,6 +1,6 @@
 """Resolves the parsed names of a statement in a stored program's scope, which comes before the scopes of its tables.
 
-A variable becomes a node with its declared type, which `sql/bind/operations/program_variables.py` binds. In a compiled
+A variable becomes a node with its declared type, which `sql/bind/operations/variables.py` binds. In a compiled
 step, that node has a parameter, so that one plan serves all values. In a plain statement, it has the current value.
 """
 

@@ -97,7 +97,7 @@ def _unite_derived(context: BindContext, levels: list[exp.SetOperation], branche
 
 
 def bind_values(queries: QueryBinder, node: exp.Values, parent: Scope | None) -> Query:
-    scope = Scope(parent=parent, database=queries.database)
+    scope = Scope(parent=parent)
     rows = [_bind_row(queries.binder, row, scope) for row in node.expressions]
     if any(len(row.columns) != len(rows[0].columns) for row in rows):
         raise mysql_error(ER.WRONG_VALUE_COUNT_ON_ROW, 2)

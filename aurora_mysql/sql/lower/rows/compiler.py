@@ -42,8 +42,6 @@ LEAVES = frozenset((Constant, Parameter, ColumnRef))
 _Computed = TypeVar("_Computed", Accumulator, WindowCall)
 
 
-
-
 class ExpressionCompiler:
     """Compiles the expressions of one program. Its `handlers` and `emit_subquery` call it, so they are passed in.
 

@@ -97,7 +97,7 @@ def try_compile_expression(
         return None
     own = replace(plan_ctx, sql_text="", pinned_params=set(), sized_params=set(), inlined_params=None, headings={})
     own.stores_values = True
-    queries, scope = StatementBinder(node, own), Scope(database=plan_ctx.database)
+    queries, scope = StatementBinder(node, own), Scope()
     queries.context.is_for_rows_only = True
     relation = bind_stored_table(queries.context, table, table.name).relation
     scope.add(plan_ctx.track_temporary(relation))

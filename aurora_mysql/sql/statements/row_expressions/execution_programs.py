@@ -122,7 +122,7 @@ class ExecutionPrograms:
             loaders[-1].is_repeatable = not any(called_function(part, plan_ctx) for part in list_nodes(query))
             return replace(function, call=loaders[-1])
 
-        queries, scope = StatementBinder(select, plan_ctx), Scope(database=plan_ctx.database)
+        queries, scope = StatementBinder(select, plan_ctx), Scope()
         queries.binder.state, state.scope, state.make_loader = state, scope, make_caching_loader
         context, dependencies = queries.context, queries.planner.dependencies
         context.written_value = "shared" if self._is_shared else "single"
