@@ -63,9 +63,13 @@ def normalize(event: Event) -> str:
     return f"Prepare {text}" if event.command == COMMAND.COM_STMT_PREPARE else text
 
 
+def is_planned(shape: str) -> bool:
+    return _PLANNED.match(shape) is not None
+
+
 def count_planned_shapes(events: Sequence[Event]) -> int:
     """Return the number of shapes that need a plan, which are those of queries and row writes."""
-    return len(set(filter(_PLANNED.match, map(normalize, events))))
+    return len(set(filter(is_planned, map(normalize, events))))
 
 
 def group_by_shape(

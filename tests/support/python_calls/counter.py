@@ -52,21 +52,21 @@ class Calls:
         )
 
 
-def build_environment(directory: Path) -> dict[str, str]:
+def build_environment(directory: Path, code: Path = ROOT) -> dict[str, str]:
     """Return the variables with which processes count their calls, and report them in `directory`."""
     startup = Path(__file__).with_name("startup")
-    return {"PYTHONPATH": f"{startup}:{ROOT}", "PYTHON_CALLS_DIRECTORY": str(directory)}
+    return {"PYTHONPATH": f"{startup}:{code}", "PYTHON_CALLS_DIRECTORY": str(directory)}
 
 
 def count_calls(directory: Path, processes: Mapping[int, str], work: Callable[[], None], idle_s: float) -> Calls:
     """Count the calls of `processes`, which maps pids to labels, during `work` and for `idle_s` before and after it."""
 
     def measure(action: Callable[[], None]) -> tuple[Counter[Function], float]:
-        before = _read_counts(directory, processes)
+        read_counts(directory, processes)
         began_s = time.monotonic()
         action()
         time.sleep(_COLLECTION_S)
-        return _read_counts(directory, processes) - before, time.monotonic() - began_s
+        return read_counts(directory, processes), time.monotonic() - began_s
 
     def measure_idle() -> tuple[Counter[Function], float]:
         time.sleep(_SETTLE_S)
@@ -80,7 +80,8 @@ def count_calls(directory: Path, processes: Mapping[int, str], work: Callable[[]
     return Calls(by_function, took_s - _COLLECTION_S, idle.total() / idle_took_s)
 
 
-def _read_counts(directory: Path, processes: Mapping[int, str]) -> Counter[Function]:
+def read_counts(directory: Path, processes: Mapping[int, str]) -> Counter[Function]:
+    """Return the calls since the last time."""
     counts: Counter[Function] = Counter()
     for pid in processes:
         os.kill(pid, signal.SIGUSR2)

@@ -1,7 +1,7 @@
 """Count the calls of Python functions in each process that has this directory on its PYTHONPATH.
 
-After SIGUSR2, a process writes its counts to $PYTHON_CALLS_DIRECTORY/PID.json. The main thread counts only from the
-first signal on, so that its imports are not slowed down.
+After SIGUSR2, a process writes its counts since the last signal to $PYTHON_CALLS_DIRECTORY/PID.json. The main thread
+counts only from the first signal on, so that its imports are not slowed down.
 """
 
 import json
@@ -33,6 +33,8 @@ def _trace_this_thread(*event):
 def _write_counts(_number, _frame):
     sys.settrace(None)
     rows = [(name, *key, calls) for name, counts in _threads.copy() for key, calls in counts.copy().items()]
+    for _, counts in _threads.copy():
+        counts.clear()
     partial = Path(os.environ["PYTHON_CALLS_DIRECTORY"], f"{os.getpid()}.partial")
     partial.write_text(json.dumps(rows))
     partial.rename(partial.with_suffix(".json"))
