@@ -13,8 +13,9 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate
 from aurora_mysql.sql.bound_tree.operators import Case
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
+from aurora_mysql.sql.type_rules.operations import Operator
 
-_EXTREMES = {"min": "min", "max": "max", "bool_and": "min", "bool_or": "max", "every": "min"}
+_EXTREMES: dict[str, Operator] = {"min": "min", "max": "max", "bool_and": "min", "bool_or": "max", "every": "min"}
 
 
 def bind_aggregate(scope: RowScope, node: Node) -> Bound:
@@ -36,7 +37,7 @@ def _bind(scope: RowScope, node: Node) -> Bound:
     is_distinct = bool(node["aggdistinct"])
     keys = (make_sort_key(value),) if is_distinct or name in _EXTREMES else ()
 
-    def add(operation: str) -> Expr:
+    def add(operation: Operator) -> Expr:
         aggregate = BoundAggregate(
             result.sql_type, (value.expr,), operation=operation, block=scope.block, is_distinct=is_distinct, keys=keys
         )

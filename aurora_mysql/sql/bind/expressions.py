@@ -37,8 +37,9 @@ from aurora_mysql.sql.functions.lookup import find_function, get_properties
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
 from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS
 from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.type_rules.operations import Operation
 
-_SYMBOLS = {
+_SYMBOLS: dict[Operation, str] = {
     "add": "+", "sub": "-", "neg": "-", "mul": "*", "div": "/", "mod": "%", "intdiv": "DIV",
     "lt": "<", "lte": "<=", "gt": ">", "gte": ">=", "bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^",
 }  # fmt: skip

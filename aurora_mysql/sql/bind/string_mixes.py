@@ -15,7 +15,7 @@ from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.type_rules.collations import EXPLICIT, IMPLICIT, find_literal_conflict, make_mix_error
 
 #: The operands of each operator that need one common collation.
-_COMBINED = {**dict.fromkeys(word_set("eq neq lt lte gt gte"), ALL), "if": slice(1, None)}
+_COMBINED = dict.fromkeys(word_set("eq neq lt lte gt gte"), ALL)
 _SHOWN_BYTES = 6
 
 
@@ -36,7 +36,7 @@ def find_refused_mix(e: Expr, connection_charset: str) -> MySQLError | None:
     columns = [one for one in texts if one.origin and one.origin.relation and one.origin.relation.table]
     if e.type.conflict and len(columns) == len(texts) == 2 and texts[0].type.charset != texts[1].type.charset:
         return _find_conflict(columns, IMPLICIT, e.operation)
-    is_choice = isinstance(e, BoundCase) or e.operation == "if" or get_properties(e.operation).is_lazy
+    is_choice = isinstance(e, BoundCase) or get_properties(e.operation).is_lazy
     if explicit or not columns or is_choice or isinstance(e, GroupConcat):
         return None  # MySQL doesn't check the bytes of these operands.
     charsets = {one.type.charset for one in texts if one.type.collation}

@@ -18,6 +18,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.bound_tree.relations import RelationColumn, Source
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.operations import Operation
 from aurora_mysql.sql.type_rules.typed import MISSING, Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -43,7 +44,7 @@ class Expr(Typed):
     args: Sequence[Expr] = ()
     _: KW_ONLY
     #: A function's first name, or sqlglot's key for an operator, such as "add" or "eq". An implicit node has none.
-    operation: str = ""
+    operation: Operation = ""
     #: The node has the value of its first argument, perhaps under another type.
     keeps_value: bool = False
     branch_scale: BranchScale | None = None
@@ -221,8 +222,3 @@ def describe_supplied(index: int, e: Expr) -> SuppliedValue:
         has_literals=True,
         **{name: getattr(e, name) for name in names},
     )
-
-
-def mark_unsupported(e: Expr) -> Expr:
-    """Return a node that stands for `e`, and leaves the whole query to DuckDB."""
-    return Unsupported(e.type, (e,), operation=e.operation, branch_scale=e.branch_scale, **e.copy_facts())

@@ -9,9 +9,8 @@ from typing import Literal
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.type_rules.casts import CastTarget
+from aurora_mysql.sql.type_rules.operations import ArithmeticOperation
 from aurora_mysql.sql.type_rules.types import SqlType, TypeKind
-
-ArithmeticOperation = Literal["add", "sub", "mul", "div", "intdiv", "mod"]
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Literal
 
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.queries import Select, SeparateQuery
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource
-
-#: IN, ANY, ALL, and the comparison with the only row.
-QueryOperation = Literal["in_query", "any", "all", "with_row"]
+from aurora_mysql.sql.type_rules.operations import QueryOperation
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from typing import get_args
+
 from sqlglot import exp
 
-AGGREGATES = {"sum", "avg", "min", "max", "bit_and", "bit_or", "bit_xor", "std", "stddev", "stddev_pop", "stddev_samp"}
-AGGREGATES |= {"variance", "var_pop", "var_samp", "json_arrayagg", "json_objectagg", "grouping", "count"}
-AGGREGATES |= {"st_collect"}
+from aurora_mysql.sql.type_rules.operations import AggregateOperation, WindowOperation
+
+AGGREGATES = frozenset[str](get_args(AggregateOperation))
 AGGREGATE_SYNONYMS = {"stddev": "std", "stddev_pop": "std", "variance": "var_pop"}
-#: The window functions that are not aggregates.
-WINDOW_ONLY = {"row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead"}
-WINDOW_ONLY |= {"first_value", "last_value", "nth_value"}
+WINDOW_ONLY = frozenset[str](get_args(WindowOperation))
 
 
 def is_aggregate_name(name: str) -> bool:

@@ -35,6 +35,7 @@ from aurora_mysql.sql.functions.parameters import STRING, Implicit, Parameter
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import Arguments, ColumnRules, Nullable, ResultCharset
+from aurora_mysql.sql.type_rules.operations import FunctionName
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 from aurora_mysql.sql.udf.registry import udf
@@ -195,6 +196,8 @@ class Function(ColumnRules):
     #: False if the DuckDB hook covers all arguments.
     has_udf: bool = True
 
+    #: The name as the operation of its calls.
+    operation: FunctionName = field(init=False)
     #: The name, followed by the aliases.
     names: tuple[str, ...] = field(init=False)
     min_args: int = field(init=False)
@@ -203,6 +206,7 @@ class Function(ColumnRules):
     defaults: tuple[str | bytes | int, ...] = field(init=False, default=())
 
     def __post_init__(self) -> None:
+        self.operation = FunctionName(self.name)
         self.names = self.name, *self.aliases
         arity = self.arity
         if arity is None:

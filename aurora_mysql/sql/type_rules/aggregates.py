@@ -8,13 +8,14 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.numbers import derive_number_type, quotient_digits, should_widen, wide, widen_type
+from aurora_mysql.sql.type_rules.operations import Operator
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: The type of a sum has this many more digits than its argument.
 _SUM_DIGITS = 22
 
-_FIXED_TYPES = {
+_FIXED_TYPES: dict[Operator, SqlType] = {
     "count": types.INT,
     "st_collect": types.GEOMETRY,
     "json_arrayagg": types.JSON,
@@ -22,7 +23,7 @@ _FIXED_TYPES = {
 }
 
 
-def derive_aggregate_type(settings: SessionSettings, name: str, e: Typed) -> SqlType:
+def derive_aggregate_type(settings: SessionSettings, name: Operator, e: Typed) -> SqlType:
     """Return the type of an aggregate other than GROUP_CONCAT, whose first argument is `e`."""
     match name:
         case "min" | "max":

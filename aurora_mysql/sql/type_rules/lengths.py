@@ -18,6 +18,7 @@ from aurora_mysql.sql.type_rules.column_rules import (
     ResultSource,
     index_lengths,
 )
+from aurora_mysql.sql.type_rules.operations import Operation
 from aurora_mysql.sql.type_rules.typed import MISSING
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 
@@ -59,7 +60,7 @@ DEFAULT_RULES = ColumnRules(max_length=UNBOUNDED_CHARS)
 class TrimmedItem:
     """The parts of a bound expression on which its length depends. The first five fields are those of `Expr`."""
 
-    operation: str
+    operation: Operation
     type: SqlType
     args: Sequence[TrimmedItem] = ()
     value: Value = MISSING
@@ -238,7 +239,7 @@ class Lengths:
             return _DATE_STRING_CHARS
         if name == "introducer" and t.kind == "binary" and isinstance(text := self._value(operands[0]), str):
             return len(text.encode(errors="replace"))
-        if name in ("cast", "convert") and operands[0].type.kind == "binary" and t.charset in WIDE_CHARSETS:
+        if name == "cast" and operands[0].type.kind == "binary" and t.charset in WIDE_CHARSETS:
             return -(-self.chars(operands[0]) // WIDE_CHARSETS[str(t.charset)])
         passes_first = e.source is ResultSource.FIRST_ARGUMENT
         if operands and (passes_first or name in ("cast", "collate", "introducer", "implicit_cast")):

@@ -19,7 +19,7 @@ _OPERATORS = {
         "implicit_cast", "year_start",
     ), Nullable.IF_ANY),
     "case": Nullable.IF_ANY_CHOICE,
-    **dict.fromkeys(("cast", "convert", "binary", "collate", "introducer"), Nullable.IN_STRICT_MODE),
+    **dict.fromkeys(("cast", "collate", "introducer"), Nullable.IN_STRICT_MODE),
 }  # fmt: skip
 
 

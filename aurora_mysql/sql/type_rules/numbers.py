@@ -8,6 +8,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.operations import ArithmeticOperation
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -87,7 +88,9 @@ def _derive_exact_type(x: SqlType, y: SqlType, int_digits: int, combine: Callabl
     return types.decimal(int_digits + scale, scale)
 
 
-def derive_arithmetic_type(operation: str, x: SqlType, y: SqlType, *, is_signed: bool = False) -> SqlType:
+def derive_arithmetic_type(
+    operation: ArithmeticOperation, x: SqlType, y: SqlType, *, is_signed: bool = False
+) -> SqlType:
     """Return the type of "add", "sub" or "mul" of two numbers. With `is_signed`, an integer is never unsigned."""
     if "double" in (x.kind, y.kind):
         return types.computed_double([x, y])

@@ -47,7 +47,7 @@ def _returns_argument(e: Expr) -> bool:
         case "collate":
             are_alike = given.kind == "string" and all(is_implicit_collation(one.collation) for one in (t, given))
             return are_alike or t.collation == given.collation
-        case "cast" | "convert" | "date" | "time" | "timestamp" if not others:
+        case "cast" | "date" | "time" | "timestamp" if not others:
             if t.kind in ("string", "binary"):
                 is_cut = isinstance(e, BoundCast) and e.length is not None
                 return t.kind == given.kind and t.charset in (None, "utf8mb4", given.charset) and not is_cut

@@ -39,8 +39,8 @@ def bind_function(binder: Binder, function: Function, node: exp.Expression, scop
     """Bind the call `node` and its arguments."""
     if function.is_special:
         _check_arity(function, len(node.expressions), node.name)
-        return binds_syntax[function.names[0]](binder, node, scope)
-    is_lifted = function.names[0] == "unhex" and LIFTED_BYTES.is_on(node)
+        return binds_syntax[function.name](binder, node, scope)
+    is_lifted = function.name == "unhex" and LIFTED_BYTES.is_on(node)
     if is_lifted and not is_beside_binary(binder.context, node, scope):
         return binder.bind(restore_literal(node, binder.context.plan_ctx), scope)
     nodes = function.argument_nodes(node)
@@ -59,10 +59,10 @@ def bind_call(binder: Binder, function: Function, args: Sequence[Expr], name: st
     Raises:
         MySQLError: 1582 for a wrong number of arguments; 1267, 1270 or 1271 for incompatible collations.
     """
-    context, name = binder.context, name.lower() or function.names[0]
+    context, name = binder.context, name.lower() or function.name
     _check_arity(function, len(args), name)
     operands: Sequence[Typed] = args if function.compares is None else list(map(as_searched, args))
-    e = FunctionCall(function.result_type(operands), args, operation=function.names[0], is_random=function.is_random)
+    e = FunctionCall(function.result_type(operands), args, operation=function.operation, is_random=function.is_random)
     e.is_volatile = function.volatility_with(len(args)) is Volatility.VOLATILE
     if _mark_bytewise(function, e):
         return e
@@ -93,7 +93,7 @@ def derive_string_facts(context: BindContext, function: Function, e: FunctionCal
 
 def make_call(name: str, t: SqlType, args: Sequence[Expr], /, *keywords: Value, **facts: Any) -> FunctionCall:
     """Return a call of type `t`. `facts` are further fields of the node."""
-    e = FunctionCall(t, args, operation=name, keywords=keywords, **facts)
+    e = FunctionCall(t, args, operation=FUNCTIONS[name].operation, keywords=keywords, **facts)
     _mark_bytewise(FUNCTIONS[name], e)
     return e
 

@@ -24,6 +24,7 @@ from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.aggregates import derive_aggregate_type
 from aurora_mysql.sql.type_rules.collations import check_mix, inherit_collation
+from aurora_mysql.sql.type_rules.operations import OPERATORS, Operator
 
 
 def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
@@ -119,7 +120,7 @@ def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> B
     """Bind the call without checking where it stands."""
     if isinstance(node, exp.GroupConcat):
         return _bind_group_concat(binder, node, scope)
-    name, settings = call_name(node), binder.context.settings
+    name, settings = OPERATORS[call_name(node)], binder.context.settings
     arguments = [node.this, *node.expressions] if isinstance(node, exp.Count) else node.expressions
     is_distinct = bool(arguments) and isinstance(arguments[0], exp.Distinct)
     arguments = arguments[0].expressions if is_distinct else arguments
@@ -137,7 +138,7 @@ def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> B
     return BoundAggregate(t, args, operation=name, block=scope.block, is_distinct=is_distinct, keys=keys)
 
 
-def _make_keys(name: str, args: Sequence[Expr]) -> Sequence[Expr]:
+def _make_keys(name: Operator, args: Sequence[Expr]) -> Sequence[Expr]:
     """Return the values that DISTINCT, MIN or MAX compares."""
     if name == "count":
         return [make_equality_key(make_displayed(e)) for e in args]

@@ -25,6 +25,7 @@ from aurora_mysql.sql.type_rules.collations import (
     is_implicit_binary,
 )
 from aurora_mysql.sql.type_rules.numbers import unify_types
+from aurora_mysql.sql.type_rules.operations import Operation
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -56,7 +57,7 @@ def find_branch_scale(t: SqlType, branches: Sequence[Expr], *, is_shown: bool) -
     return BranchScale(is_shown) if t.kind in ("decimal", "wide") and any(differs) else None
 
 
-def bind_coalesce(binder: Binder, name: str, args: Sequence[Expr]) -> Expr:
+def bind_coalesce(binder: Binder, name: Operation, args: Sequence[Expr]) -> Expr:
     """Bind COALESCE or IFNULL, which MySQL rounds to their own scale when it formats them."""
     t = unify_branches(binder.context, args).as_branch_result()
     e = Expr(t, args, operation=name, branch_scale=find_branch_scale(t, args, is_shown=False))

@@ -14,7 +14,7 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import make_condition
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.bound_tree.operators import ArithmeticOperation, BoundArithmetic
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.bound_tree.predicates import And, Or
 from aurora_mysql.sql.parse.fingerprint import count_digits
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
@@ -30,6 +30,7 @@ from aurora_mysql.sql.type_rules.numbers import (
     should_widen,
     widen_type,
 )
+from aurora_mysql.sql.type_rules.operations import OPERATORS, ArithmeticOperation
 from aurora_mysql.sql.type_rules.types import SqlType
 
 _OPERATIONS: dict[type, ArithmeticOperation] = {exp.Add: "add", exp.Sub: "sub", exp.Mul: "mul"}
@@ -118,7 +119,7 @@ def _bind_bit_operator(binder: Binder, node: exp.Expression, scope: Scope) -> Ex
     sides = (binder.bind(side, scope) for side in (node.this, node.expression) if side is not None)
     args = [prepare_bits(prepare_number(binder, side)) for side in sides]
     t = derive_bits_type(args[:1] if node.key.endswith("shift") else args)
-    return Expr(t, args, operation=node.key)
+    return Expr(t, args, operation=OPERATORS[node.key])
 
 
 @binds(exp.Xor)
@@ -135,4 +136,4 @@ def _bind_connective(binder: Binder, node: exp.Expression, scope: Scope) -> Expr
         first = first.args["this"]
     args = [make_condition(binder.bind(part, scope)) for part in (first, *reversed(parts))]
     connective = And if node.key == "and" else Or
-    return connective(types.BOOL, args, operation=node.key, is_in_join=scope.clause == "on clause")
+    return connective(types.BOOL, args, operation=OPERATORS[node.key], is_in_join=scope.clause == "on clause")

@@ -28,7 +28,6 @@ from aurora_mysql.sql.bound_tree.conversions import (
 )
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Let, Unsupported, share
 from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, Or, RepeatedOr, TruthTest, is_null, negate
-from aurora_mysql.sql.bound_tree.subqueries import QueryOperation
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 from aurora_mysql.sql.parse.samples import REPETITION, Repetition
 from aurora_mysql.sql.parse.trees import make_node
@@ -44,6 +43,7 @@ from aurora_mysql.sql.type_rules.comparisons import (
     has_range_collation,
     is_null_if_zero,
 )
+from aurora_mysql.sql.type_rules.operations import OPERATORS, Operator, QueryOperation
 
 _MIRRORED: dict[ComparisonOperator, ComparisonOperator] = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
@@ -89,10 +89,10 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
     pairs = [_bind_pair(binder, pair, scope) for pair in nodes]
     for pair in pairs:
         check_comparison(binder.context, operator, *pair)
-    return _name(make_comparer(binder.context).compare_rows(operator, pairs), node.key)
+    return _name(make_comparer(binder.context).compare_rows(operator, pairs), OPERATORS[node.key])
 
 
-def _name(e: Expr, operation: str) -> Expr:
+def _name(e: Expr, operation: Operator) -> Expr:
     """Make the new node `e` the written node of an operation."""
     e.operation = operation
     return e

@@ -22,13 +22,14 @@ from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, Select, SeparateQuery
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource
-from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, QueryOperation, RowItem, Scalar
+from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, RowItem, Scalar
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate
 from aurora_mysql.sql.functions.lookup import get_properties, is_volatile_call
 from aurora_mysql.sql.parse.meta_keys import IGNORES
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.operations import QueryOperation
 from aurora_mysql.sql.type_rules.typed import Operand
 
 _NEGATED: dict[ComparisonOperator, ComparisonOperator] = {

@@ -33,6 +33,7 @@ from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_col
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.numbers import wide
+from aurora_mysql.sql.type_rules.operations import Operation, Operator
 from aurora_mysql.sql.type_rules.program_variables import derive_variable_type
 from aurora_mysql.sql.type_rules.result_coercion import format_temporal
 from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
@@ -46,13 +47,13 @@ _SECONDS = types.fixed_double(6)
 
 
 def bind_session_value(
-    operation: str, read: SessionSource, t: SqlType, *, is_long: bool = False, args: Sequence[Expr] = ()
+    operation: Operation, read: SessionSource, t: SqlType, *, is_long: bool = False, args: Sequence[Expr] = ()
 ) -> SessionValue:
     """Bind the value that `read` returns in each execution."""
     return SessionValue(t, args, operation=operation, read=read, is_long=is_long, has_literals=t.kind == "string")
 
 
-def _bind_variable(operation: str, value: Value, read: SessionSource) -> Expr:
+def _bind_variable(operation: Operator, value: Value, read: SessionSource) -> Expr:
     """Bind a variable with the type of its current `value`."""
     if value is None:
         return bind_constant(types.NULL, None)
@@ -79,10 +80,12 @@ def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) 
     level = None if node.args.get("kind") is None else str(node.args["kind"]).lower().replace("local", "session")
     value = variables.get(name, binder.context.plan_ctx.ctx, level)
     if name == "timestamp":
-        return bind_session_value(node.key, lambda ctx, tx: _to_double(variables.get(name, ctx, level)), _SECONDS)
+        return bind_session_value(
+            "sessionparameter", lambda ctx, tx: _to_double(variables.get(name, ctx, level)), _SECONDS
+        )
     if value is None or not variables.has_stable_type(name):
         binder.context.cacheable = False
-    return _bind_variable(node.key, value, lambda ctx, tx: variables.get(name, ctx, level))
+    return _bind_variable("sessionparameter", value, lambda ctx, tx: variables.get(name, ctx, level))
 
 
 @binds(exp.Parameter)
@@ -95,20 +98,20 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> Expr:
     binder.context.cacheable &= name in plan_ctx.typed_variables and not may_change
     if not may_change:
         if value is None:
-            operation = node.key if name in plan_ctx.ctx.user_variables else "unset_variable"
+            operation: Operator = "parameter" if name in plan_ctx.ctx.user_variables else "unset_variable"
             return replace(bind_constant(types.NULL, None), operation=operation)
         if isinstance(value, CollatedText) and value_type(value).byte_codec and not _stands_alone(node):
             value = str(value)  # as utf8mb4, it combines with any text without a loss
-        fixed = _bind_variable(node.key, value, lambda ctx, tx: drop_collation(ctx.user_variables.get(name)))
+        fixed = _bind_variable("parameter", value, lambda ctx, tx: drop_collation(ctx.user_variables.get(name)))
         if name in plan_ctx.typed_variables and isinstance(fixed, SessionValue):
             fixed.typed_variable = name
         return fixed
     t = value_type(value)
     text_type = t if t.kind == "binary" else types.STRING
-    e = bind_session_value(node.key, partial(_read, name, text_type), text_type, is_long=True)
+    e = bind_session_value("parameter", partial(_read, name, text_type), text_type, is_long=True)
     if t.numeric:
         t = types.decimal(_VARIABLE_DIGITS + t.scale, t.scale) if t.kind == "decimal" else t
-        e = ChangingNumber(widen_variable(t), operation=node.key, read=partial(_read, name, t), read_text=e.read)
+        e = ChangingNumber(widen_variable(t), operation="parameter", read=partial(_read, name, t), read_text=e.read)
     e.is_stateful = binder.state is not None and (is_marked or name in binder.state.variables)
     return round_variable(e, t)
 

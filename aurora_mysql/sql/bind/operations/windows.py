@@ -22,6 +22,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.aggregates import WINDOW_ONLY, call_name, contains_window, is_aggregate
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import unify_types
+from aurora_mysql.sql.type_rules.operations import OPERATORS
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal import interval_parts
 
@@ -71,7 +72,7 @@ def _bind_function(binder: Binder, node: exp.Expression, scope: Scope) -> BoundW
             raise mysql_error(ER.PARSE_ERROR, ")", 1)
         _check_count(binder.context, name, args)
         t = _derive_window_type(binder.context.settings, name, args)
-        return BoundWindow(t, args, operation=name, block=scope.block, width=len(args))
+        return BoundWindow(t, args, operation=OPERATORS[name], block=scope.block, width=len(args))
     if name == "group_concat":
         raise unsupported("group_concat as window function")
     if not is_aggregate(node):
@@ -94,7 +95,7 @@ def _bind_function(binder: Binder, node: exp.Expression, scope: Scope) -> BoundW
         raise unsupported("<window function>(DISTINCT ..)")
     t = e.type.without_declaration()
     return BoundWindow(
-        t, e.args, operation=name, block=scope.block, width=len(e.args), is_distinct=e.is_distinct, keys=e.keys
+        t, e.args, operation=e.operation, block=scope.block, width=len(e.args), is_distinct=e.is_distinct, keys=e.keys
     )
 
 

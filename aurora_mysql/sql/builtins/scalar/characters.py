@@ -128,7 +128,7 @@ def _define_ord(_: SessionSettings, e: FunctionCall) -> Expr | None:
     (value,) = e.args
     if (codec := value.type.byte_codec) is not None:
         return call_udf(e.type, "my_first_code", value, codec)
-    return FunctionCall(e.type, e.args, operation="ascii") if value.type.kind == "binary" else None
+    return make_call("ascii", e.type, e.args) if value.type.kind == "binary" else None
 
 
 @udf("my_char", None, "BLOB", nulls=True)

@@ -62,7 +62,7 @@ def _bind_nullif(binder: Binder, e: FunctionCall) -> Expr:
     is_equal = compare(binder.context, "=", value, other)
     e.type = types.unify([value.type]) if value.type.kind == "bool" else value.type.without_declaration()
     derive_string_facts(binder.context, FUNCTIONS["nullif"], e)
-    return Expr(e.type, (value, is_equal), operation="nullif", **e.copy_facts())
+    return Expr(e.type, (value, is_equal), operation=e.operation, **e.copy_facts())
 
 
 builtin("name_const", arity=2, needs_constants=True)
@@ -85,7 +85,9 @@ def _lower_name_const(call: SqlCall) -> str | TypedSql:
 
 
 # ANY_VALUE exempts its argument from ONLY_FULL_GROUP_BY.
-special("any_value", arity=1, source=ResultSource.FIRST_ARGUMENT, passes_argument=True, nullable=Nullable.IF_ANY)
+_ANY_VALUE = special(
+    "any_value", arity=1, source=ResultSource.FIRST_ARGUMENT, passes_argument=True, nullable=Nullable.IF_ANY
+)
 
 
 @binds_syntax("any_value")
@@ -105,8 +107,8 @@ def _bind_any_value(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
         for group in groups:
             group.strict = True
     if reads_rows:
-        return BoundAggregate(e.type, (e,), operation="any_value", block=scope.block, keeps_value=True)
-    return Expr(e.type, (e,), operation="any_value", keeps_value=True)
+        return BoundAggregate(e.type, (e,), operation=_ANY_VALUE.operation, block=scope.block, keeps_value=True)
+    return Expr(e.type, (e,), operation=_ANY_VALUE.operation, keeps_value=True)
 
 
 def _find_strict_groups(scope: Scope | None) -> list[Grouping]:
@@ -124,7 +126,7 @@ builtin("isnull", arity=1, returns=types.BOOL, nullable=Nullable.NEVER)
 
 @binds_call("isnull")
 def _bind_isnull(_: Binder, e: FunctionCall) -> Expr:
-    return Comparison(e.type, (e.args[0], make_constant(None)), operation="isnull", operator="<=>")
+    return Comparison(e.type, (e.args[0], make_constant(None)), operation=e.operation, operator="<=>")
 
 
 #: The parser gives a call the second name, so that sqlglot doesn't take it for an interval.

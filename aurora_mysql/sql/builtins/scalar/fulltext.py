@@ -29,7 +29,7 @@ from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.fulltext import name_search, parse_search
 
-special("match", syntax={exp.MatchAgainst: ("expressions",)})
+_MATCH = special("match", syntax={exp.MatchAgainst: ("expressions",)})
 
 
 @binds_syntax("match")
@@ -46,7 +46,7 @@ def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> Expr:
     args.append(string := binder.bind(node.this, scope))
     if isinstance(string.value, str):
         parse_search(search, string.value)  # DuckDB would notice only if the table has a row
-    e = BoundMatch(types.DOUBLE, args, operation="match", table=table, index=index, mode=mode, search=search)
+    e = BoundMatch(types.DOUBLE, args, operation=_MATCH.operation, table=table, index=index, mode=mode, search=search)
     if any(isinstance(owner, Source) for owner, _ in Dependencies().find(string)):
         raise mysql_error(ER.WRONG_ARGUMENTS, "AGAINST")  # A subquery reads the outer row.
     if size in (0, STORED_NGRAM_SIZE):

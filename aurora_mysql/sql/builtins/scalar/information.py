@@ -15,7 +15,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import accounts_of
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
@@ -299,7 +299,7 @@ def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> Expr:
     if column is None:
         raise mysql_error(ER.NO_DEFAULT_FOR_FIELD, node.expressions[0].name)
     value = binder.bind(default_of(column), Scope())
-    return FunctionCall(reference.type, (value,), operation="default")
+    return make_call("default", reference.type, (value,))
 
 
 @lowers_call("default")

@@ -76,7 +76,7 @@ _DAY_NUMBERS = {
     "weekday": "(isodow({}) - 1)",
     "to_days": f"(date_diff('day', DATE '1970-01-01', CAST({{}} AS DATE)) + {_EPOCH_DAYS})",
 }
-_DATE_FIELDS = ("year", "quarter", "month", "dayofmonth", "day", "last_day", *_DAY_NUMBERS)
+_DATE_FIELDS = ("year", "quarter", "month", "dayofmonth", "last_day", *_DAY_NUMBERS)
 _TIME_FIELDS = ("hour", "minute", "second", "microsecond")
 
 _part = partial(builtin, args=(DATETIME,), returns=types.INT)
@@ -192,7 +192,7 @@ def _build_extract(context: RowContext, e: FunctionCall) -> Expr | None:
         extract = zero_fallbacks.encode_argument(udf("my_extract", unit))
         return PythonCall(e.type, (to_datetime(value),), function=extract)
     if field != "year_month":
-        return _extract(context, e, field)
+        return _extract(context, e, "dayofmonth" if field == "day" else field)
     date = check_date(value, get_field_rules(context.settings, value.type))
     year = call(e.type, opcodes.Date.YEAR, date, fallback=zero_fallbacks.FIELDS["year"])
     month = call(e.type, opcodes.Date.MONTH, date, fallback=zero_fallbacks.FIELDS["month"])
