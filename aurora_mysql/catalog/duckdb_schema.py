@@ -96,10 +96,9 @@ def needs_collation_key(column: Column) -> bool:
     Strings need one if equal values can have different bytes. Wide decimals need one because they can't be bound as
     query parameters.
     """
-    return is_wide(column.type) or (
-        column.type.name in CHARACTER_TYPES
-        and (not is_binary_collation(column.type.collation) or pads_space(column.type.collation))
-    )
+    if column.type.name in CHARACTER_TYPES:
+        return not is_binary_collation(column.type.collation) or pads_space(column.type.collation)
+    return is_wide(column.type)
 
 
 def physical_key(value: StorageValue, collation: str | None) -> StorageValue:

@@ -382,7 +382,7 @@ class Catalog:
     #: Only a cluster's first commit sets this.
     lower_case_table_names: bool = False
 
-    @property
+    @cached_property
     def engine_version(self) -> EngineVersion:
         return ENGINE_VERSIONS[self.major_version]
 

@@ -86,10 +86,10 @@ class ResultColumn:
     sizer: ColumnSizer | None = field(default=None, compare=False)
     source_collation: str | None = field(default=None, compare=False)
 
-    @property
-    def value_format(self) -> tuple[int, int, int, int]:
-        """The fields that decide how the core encodes the column's values."""
-        return self.type_code, self.flags, min(self.length_bytes, 0xFFFFFFFF), self.decimals
+
+def list_value_formats(columns: Sequence[ResultColumn]) -> list[tuple[int, int, int, int]]:
+    """Return the fields that decide how the core encodes each column's values."""
+    return [(one.type_code, one.flags, min(one.length_bytes, 0xFFFFFFFF), one.decimals) for one in columns]
 
 
 @dataclass(slots=True)
@@ -120,7 +120,7 @@ Batch = EncodedRows | Sequence[Sequence[Value]]
 
 def make_batch_encoder(columns: Sequence[ResultColumn], *, is_binary: bool) -> Callable[[pa.RecordBatch], EncodedRows]:
     """Return a function that encodes an Arrow batch from DuckDB."""
-    encoder = PacketEncoder([column.value_format for column in columns])
+    encoder = PacketEncoder(list_value_formats(columns))
     return lambda batch: EncodedRows(*encoder.encode_batch(batch, is_binary))
 
 

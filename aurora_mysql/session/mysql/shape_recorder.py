@@ -72,7 +72,7 @@ def record_shape(
         return
     if not (execution or _is_one_statement(sql, ctx.settings.backslash_escapes)):
         return
-    variables = tuple((name, ctx.variables[name]) for name in _VARIABLE_NAMES if name in ctx.variables)
+    variables = tuple([(name, ctx.variables[name]) for name in _VARIABLE_NAMES if name in ctx.variables])
     session = _intern(SessionKind(ctx.login_account, ctx.roles, ctx.database, variables, client.deprecate_eof, locks))
     sample = Sample(session, sql, bytes(execution), types, sighting.folded_sql is not None)
     shape_id = hash_value((tuple(session), sighting.key))

@@ -293,23 +293,21 @@ def check_explain(catalog: Catalog, ctx: SessionContext, needs: RequiredPrivileg
                 raise mysql_error(ER.VIEW_NO_EXPLAIN)
 
 
-@contextmanager
-def mask_planning_errors(catalog: Catalog, ctx: SessionContext, needs: RequiredPrivileges) -> Iterator[None]:
-    """Replace a planning error with the privilege error, if the user lacks a privilege recorded so far. Planning errors
-    reveal which objects exist. Syntax errors reveal nothing and pass through."""
-    try:
-        yield
-    except MySQLError as error:
-        if error.errno != ER.PARSE_ERROR:
-            check_required(catalog, ctx, needs.collect())
-        raise
+def mask_planning_error(error: MySQLError, catalog: Catalog, ctx: SessionContext, needs: RequiredPrivileges) -> None:
+    """Raise the privilege error instead of a planning error, if the user lacks a privilege recorded so far. Planning
+    errors reveal which objects exist. Syntax errors reveal nothing."""
+    if error.errno != ER.PARSE_ERROR:
+        check_required(catalog, ctx, needs.collect())
 
 
 @contextmanager
 def check_after_planning(catalog: Catalog, ctx: SessionContext, needs: RequiredPrivileges) -> Iterator[None]:
     """Check privileges right after the block, which plans a statement while another one is running."""
-    with mask_planning_errors(catalog, ctx, needs):
+    try:
         yield
+    except MySQLError as error:
+        mask_planning_error(error, catalog, ctx, needs)
+        raise
     check_required(catalog, ctx, needs.collect())
 
 
@@ -320,12 +318,12 @@ def _find_privilege_error(
     columns. A privilege on any one column is enough to count rows."""
     user, host = needs.security_ctx.account or name_client(ctx)
     column_error: MySQLError | None = None
-    for need in sorted(needs.privileges | needs.columns.keys(), key=lambda need: _order(need, needs)):
+    required = needs.privileges | needs.columns.keys()
+    unmet = [one for one in required if one[1] == INTERNAL_DATABASE or not has_privilege(catalog, accounts, *one)]
+    for need in sorted(unmet, key=lambda need: _order(need, needs)):
         privilege, database, table = need
         if database == INTERNAL_DATABASE:
             return mysql_error(ER.DBACCESS_DENIED_ERROR, user, host, database)
-        if has_privilege(catalog, accounts, *need):
-            continue
         if parse_routine_level(table) is not None:
             return column_error or access_denied_error((user, host), *need)
         # A foreign key needs REFERENCES on the whole parent table; column-level grants are not honoured yet.

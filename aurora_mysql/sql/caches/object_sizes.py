@@ -14,7 +14,7 @@ from typing import Any
 from aurora_mysql.catalog.model import Catalog, Column, ColumnType, ForeignKey, Table, View
 from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
+from aurora_mysql.sql.compiler.compiled_query import DeferredQuery
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -49,15 +49,6 @@ _LEAVES = frozenset((str, int, bool, types.NoneType))
 _MAX_OBJECTS = 500_000
 
 
-def detach_and_measure(plan: object, pinned: Collection[int], services: InstanceServices) -> int:
-    """Prepare a plan for caching and return its size in bytes.
-
-    Syntax tree nodes in the plan are detached from their parents, and their literals are cleared unless they are in
-    `pinned`. The members of `services` are skipped: they lead to the whole instance, including other plans' literals.
-    """
-    return measure(plan, services, pinned=pinned)
-
-
 def measure(
     root: object,
     services: InstanceServices | None = None,
@@ -65,7 +56,11 @@ def measure(
     excluded: Collection[object] = (),
     pinned: Collection[int] | None = None,
 ) -> int:
-    """Return the size in bytes. A plan needs `services`. See :func:`detach_and_measure` for that and for `pinned`."""
+    """Return the size in bytes. A plan needs `services`, whose members lead to the whole instance and are skipped.
+
+    With `pinned`, also prepare a plan for caching: detach its syntax tree nodes from their parents, and clear their
+    literals unless they are pinned.
+    """
     seen = set(map(id, excluded))
     if services is not None:
         seen.update(map(id, vars(services).values()), map(id, vars(services.engine).values()))

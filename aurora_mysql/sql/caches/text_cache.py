@@ -8,23 +8,49 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence, Sized
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.caches.cache_budget import ENTRY_BYTES, BudgetedCache, CacheBudget, CachedPlan
-from aurora_mysql.sql.caches.environment import Environment
 from aurora_mysql.sql.caches.object_sizes import measure
-from aurora_mysql.sql.context.execution_hints import Hints
+from aurora_mysql.sql.context.execution_hints import Hints, read_hints
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
+from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.portability.window import FormWarning
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut, cut_any_length
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut, cut_any_length, has_same_literals
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultColumn, Value
 
 Key = tuple[Any, ...]
+
+
+class Environment(NamedTuple):
+    """This is what a plan depends on, apart from its text and its `Dependencies`. It is a part of each cache's key."""
+
+    database: str | None
+    major_version: str
+    lower_case_table_names: int
+    settings: SessionSettings
+    is_in_program: bool
+    reads_lock: bool
+    locks_program_reads: bool
+    locks_value_reads: bool
+    ngram_token_size: Value
+    logs_table_scans: Value
+    #: The connection's id and the version of its temporary tables, if it has any.
+    temporary_tables: tuple[int, int] | None
+
+
+class ClientText(NamedTuple):
+    """A client's whole query, with the session's state before a SET or a SET_VAR hint in it has changed that."""
+
+    sql: str
+    environment: Environment
 
 
 @dataclass(frozen=True)
@@ -123,7 +149,7 @@ def cut(sql: str) -> Cut | None:
 
 def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
     """Where a plan's parameters have a NULL."""
-    return tuple(at for at, value in enumerate(lifted) if value is None)
+    return tuple([at for at, value in enumerate(lifted) if value is None])
 
 
 class KnownStatements:
@@ -168,6 +194,40 @@ class KnownStatements:
         self._plans.remove((key, environment))
         if (refined := selector.refine(key, values)) is not key:
             self._store(refined, environment, replace(statement, selector=selector))
+
+    def learn_text(
+        self,
+        services: InstanceServices,
+        text: ClientText,
+        statement: Statement,
+        cached: CachedPlan | None,
+        extracted: Sequence[Value],
+        warnings: tuple[FormWarning, ...] = (),
+    ) -> None:
+        """Add a text that has just run if normalizing it finds exactly the literals that the parser found."""
+        if cached is not None and not (cached.plan.cacheable and cached.follows_text):
+            return
+        if (normalized := cut(text.sql)) is None:
+            return
+        hex_cells = find_hex_cells(normalized, extracted)
+        if not has_same_literals(decode_cells(normalized.literals, hex_cells), extracted):
+            return
+        if cached is not None and not cached.size_bytes:  # this statement type bypasses the plan cache
+            cached.size_bytes = measure(cached, services, pinned=())
+        settings, version = text.environment.settings, services.engine_version
+        shape = StatementShape(statement.type, settings.backslash_escapes, settings.ansi_quotes, version=version)
+        entry = KnownStatement(
+            cached,
+            statement.type,
+            counter_of(statement.type),
+            statement if cached is None else None,
+            nulls_of(extracted),
+            warnings=warnings if cached is None else (*warnings, *cached.hint_warnings),
+            hints=read_hints(statement) if statement.hints else None,
+            shape=shape,
+            hex_cells=hex_cells,
+        )
+        self.learn(normalized.key, text.environment, entry, normalized.literals)
 
     def _store(self, key: Key, environment: Environment, statement: KnownStatement) -> None:
         self._plans.put((key, environment), statement, ENTRY_BYTES + measure((key, statement.statement)))

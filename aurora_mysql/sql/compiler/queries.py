@@ -9,7 +9,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from sqlglot import exp
@@ -24,8 +24,13 @@ from aurora_mysql.sql.bound_tree.expressions import MAX_KEPT_CHARS, Expr
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, InputSelect
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn, Query
 from aurora_mysql.sql.bound_tree.sources import TableSource
-from aurora_mysql.sql.compiler.compiled_query import CompiledCall, CompiledQuery, TargetQuery
-from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
+from aurora_mysql.sql.compiler.compiled_query import (
+    CompiledCall,
+    CompiledQuery,
+    DeferredQuery,
+    DuckDBQuery,
+    TargetQuery,
+)
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.row_calls import SessionRowCall
 from aurora_mysql.sql.lower.duckdb.parameters import MISSING_UNITS
@@ -34,13 +39,20 @@ from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
 from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock, LockRules
-from aurora_mysql.sql.result import Value
 
 #: Deferred lowering runs on the event loop, so a larger tree is lowered during planning, which may use a thread.
 _MAX_DEFERRED_BYTES = 200_000
 #: The approximate sizes of the parts of a bound tree, with their access plans.
 _QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES, _OUTPUT_BYTES = 2_800, 4_000, 300, 700, 900
+
+
+@dataclass
+class RecordingContext(PlanContext):
+    """A context that keeps the bound trees of the statement's queries, with their planners."""
+
+    bound_queries: list[tuple[Query, AccessPlanner]] = field(default_factory=list)
 
 
 class BoundStatement(NamedTuple):
@@ -73,7 +85,7 @@ def bind_statement(
     for position, column in enumerate(query.columns):
         if (template := queries.column_names.take_inner_template(column.name)) is not None:
             plan_ctx.headings.setdefault(position, template)
-    if plan_ctx.bound_queries is not None:
+    if isinstance(plan_ctx, RecordingContext):
         plan_ctx.bound_queries.append((get_locked_query(query), queries.planner))
     return BoundStatement(queries, query)
 
@@ -110,8 +122,8 @@ def compile_statement(
 def compile_target_rows(rows: TargetRows, *, for_rows: bool = True, locks: LockRules | None = None) -> TargetQuery:
     """Compile the query for the rows that a statement writes or locks, as :func:`compile_statement` does."""
     queries, query, targets, is_ordered = rows
-    if (bound_queries := queries.context.plan_ctx.bound_queries) is not None:
-        bound_queries.append((query, queries.planner))
+    if isinstance(plan_ctx := queries.context.plan_ctx, RecordingContext):
+        plan_ctx.bound_queries.append((query, queries.planner))
     compiled = _compile(queries, query, optimistic=False, for_rows=for_rows, locks=locks)
     extra_start = sum(len(target.positions) for target in targets)
     return TargetQuery(
@@ -192,8 +204,7 @@ def _lower_or_defer(
     deferred = DeferredQuery(
         query, queries.planner, context.settings, plan_ctx.services, context.has_set_operation, size_bytes
     )
-    has_long = any(map(_is_long, plan_ctx.params)) or any(one.is_long for one in plan_ctx.repeated_params.values())
-    if program is not None and size_bytes <= _MAX_DEFERRED_BYTES and not has_long:
+    if program is not None and size_bytes <= _MAX_DEFERRED_BYTES and not _has_long_literal(plan_ctx):
         return deferred
     lowered = deferred.lower(optimistic=optimistic)
     if MISSING_UNITS in lowered.sources:
@@ -201,9 +212,12 @@ def _lower_or_defer(
     return lowered
 
 
-def _is_long(literal: Value) -> bool:
-    """Return True for a long string, and for the literals of nested calls."""
-    return isinstance(literal, tuple) or (isinstance(literal, str | bytes) and len(literal) > MAX_KEPT_CHARS)
+def _has_long_literal(plan_ctx: PlanContext) -> bool:
+    """Return True for a long string, the literals of nested calls, or a long run of a folded statement."""
+    for literal in plan_ctx.params:
+        if isinstance(literal, tuple) or (isinstance(literal, str | bytes) and len(literal) > MAX_KEPT_CHARS):
+            return True
+    return any(one.is_long for one in plan_ctx.repeated_params.values())
 
 
 def _estimate_bytes(queries: StatementBinder, query: Query) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Protocol, TypeVar, runtime_checkable
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
@@ -65,7 +65,6 @@ class PlanContext:
         rewrites_literals: `params` differ from the literals of the SQL text in sign or order.
         stores_values: the query's values are stored or computed with, so quotients keep digits that clients don't see.
         assigned_variables: the user variables that may change between planning and the moment they are read.
-        bound_queries: if it is a list, it receives the bound trees of the statement's queries, with their planners.
     """
 
     catalog: Catalog
@@ -91,10 +90,9 @@ class PlanContext:
     rewrites_literals: bool = False
     stores_values: bool = False
     assigned_variables: set[str] = field(default_factory=set)
-    bound_queries: list[tuple[Any, Any]] | None = field(default=None, kw_only=True)
     #: The query defines or describes a view. ONLY_FULL_GROUP_BY applies only when the view is read.
     defines_view: bool = field(default=False, kw_only=True)
-    #: A query of `bound_queries` reads a whole table or index.
+    #: A query reads a whole table or index. This is found out only for a `RecordingContext`.
     scans_table: bool = field(default=False, kw_only=True)
     #: The user variables whose types are a part of the plan's cache key.
     typed_variables: frozenset[str] = field(default=frozenset(), kw_only=True)
@@ -111,12 +109,12 @@ class PlanContext:
     @property
     def uses_row_store(self) -> bool:
         """True if plans may use the row executor instead of DuckDB (aurora_memory_plans)."""
-        return self.settings.aurora_memory_plans
+        return self.ctx.settings.aurora_memory_plans
 
     @property
     def has_non_utf8_literals(self) -> bool:
         """True if the bytes of the statement's string literals are not UTF-8."""
-        return self.settings.character_set_connection in NON_UTF8_CODECS
+        return self.ctx.settings.character_set_connection in NON_UTF8_CODECS
 
     def track_temporary(self, part: _Part) -> _Part:
         """Register a syntax tree or other object whose cycles are broken after planning, and return it."""
@@ -168,7 +166,7 @@ class PlanContext:
 
     def catalog_of(self, node: Node) -> Catalog:
         """Return the catalog in which to resolve `node`. A view never sees the session's temporary tables."""
-        if not self.ctx.temporary or (get_security_context(node) or self.needs.security_ctx).view is None:
+        if not self.ctx.temporary.tables or (get_security_context(node) or self.needs.security_ctx).view is None:
             return self.catalog
         return self.stored_catalog
 
@@ -249,3 +247,11 @@ class ReadPlan(Plan, Protocol):
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Run the plan, returning :class:`aurora_mysql.sql.result.EncodedRows` where possible."""
         ...
+
+
+class ReadOnlyPlan:
+    """The base class of the plans of queries, which need a transaction but write nothing themselves."""
+
+    writes = False
+    is_ddl = False
+    needs_transaction = True

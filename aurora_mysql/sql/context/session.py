@@ -207,7 +207,7 @@ class SessionContext:
     def overlay_temporary_tables(self, base: Catalog) -> Catalog:
         """Return `base` with this session's temporary tables, which shadow tables and views of the same name."""
         temporary = self.temporary
-        if not temporary:
+        if not temporary.tables:
             return base
         cached = self._shadowed
         if cached is None or cached[0] is not base or cached[1] != temporary.version:

@@ -64,3 +64,8 @@ class UserVariables(MutableMapping[str, Value]):
 
     def copy(self) -> dict[str, Value]:
         return self._fetch().copy()
+
+    def restore(self, values: dict[str, Value]) -> None:
+        """Go back to the result of :meth:`copy`."""
+        self.clear()
+        self.update(values)

@@ -13,7 +13,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import has_privilege
 from aurora_mysql.sql.access.server_modes import ServerModes
-from aurora_mysql.sql.caches.text_cache import KnownStatements
+from aurora_mysql.sql.caches.text_cache import ClientText, KnownStatements
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -24,8 +24,7 @@ from aurora_mysql.sql.executor.runner import Request, Runner, make_request
 from aurora_mysql.sql.logins import session_lifecycle
 from aurora_mysql.sql.logins.login_cache import LoginCache
 from aurora_mysql.sql.native.command_output import ResultFormat
-from aurora_mysql.sql.native.native_caches import NativeCaches
-from aurora_mysql.sql.native.native_statements import NativeStatements
+from aurora_mysql.sql.native.native_statements import NativeCaches, NativeStatements
 from aurora_mysql.sql.native.programs.cache import ProgramCache
 from aurora_mysql.sql.native.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers
@@ -38,7 +37,6 @@ from aurora_mysql.sql.planning import prepared_plans
 from aurora_mysql.sql.planning.long_statements import is_worth_folding, try_read_sample
 from aurora_mysql.sql.planning.prepared_plans import bind_execution, record_source, use_database_of
 from aurora_mysql.sql.planning.statement_plans import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planning
-from aurora_mysql.sql.planning.text_entries import ClientText
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.variables import Variables
@@ -196,7 +194,7 @@ class Executor:
         Raises:
             MySQLError: the statement failed and changed nothing. The transaction stays open, except after 1213.
         """
-        whole = None if text is None else ClientText(text, self.planning.environment(ctx), ctx.settings)
+        whole = None if text is None else ClientText(text, self.planning.environment(ctx))
         return await track_statement(
             self.services, ctx, self._runner, make_request(statement, text=whole), statement.text
         )

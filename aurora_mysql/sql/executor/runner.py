@@ -14,7 +14,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.caches.cache_budget import CachedPlan
-from aurora_mysql.sql.caches.text_cache import KnownStatement, KnownStatements, cut
+from aurora_mysql.sql.caches.text_cache import ClientText, KnownStatement, KnownStatements, cut
 from aurora_mysql.sql.context.execution_hints import Hints, applying_hints, read_hints
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -30,7 +30,6 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.planning import prepared_plans
 from aurora_mysql.sql.planning.prepared_plans import use_database_of
 from aurora_mysql.sql.planning.statement_plans import MAX_REPLANS, Planning
-from aurora_mysql.sql.planning.text_entries import ClientText, learn_text
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.statements.dispatch.autocommit import check_nested_plan, run_nested_plan, run_plan
 from aurora_mysql.sql.statements.transactions import statements as verbs
@@ -113,21 +112,17 @@ class Runner:
             try:
                 return await self._attempt(ctx, request)
             except StalePlanError:
-                del ctx.warnings[warning_count:]
-                ctx.user_variables.clear()
-                ctx.user_variables.update(user_variables)
-                request = _drop_cached_plan(request)
+                is_overflow = False
             except (MySQLError, duckdb.Error) as error:
-                if not _needs_wide_decimals(ctx, error):
+                if not (is_overflow := _needs_wide_decimals(ctx, error)):
                     raise
-                break
-        else:
-            raise mysql_error(ER.TABLE_DEF_CHANGED)
-        ctx.user_variables.clear()
-        ctx.user_variables.update(user_variables)
-        del ctx.warnings[warning_count:]
-        with forcing_wide_decimals(ctx):
-            return await self._run_plan(ctx, replace(_drop_cached_plan(request), text=None))
+            del ctx.warnings[warning_count:]
+            ctx.user_variables.restore(user_variables)
+            if is_overflow:
+                with forcing_wide_decimals(ctx):
+                    return await self._run_plan(ctx, replace(_drop_cached_plan(request), text=None))
+            request = _drop_cached_plan(request)
+        raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     async def _attempt(self, ctx: SessionContext, request: Request) -> Result:
         known = request.known
@@ -156,7 +151,7 @@ class Runner:
         catalog = self._services.engine.catalog
         result = await self._start(ctx, request, cached, params, statement.text)
         if request.text is not None and statement.sample is None and self._services.engine.catalog is catalog:
-            learn_text(self._text_cache, self._services, request.text, statement, cached, params, warnings)
+            self._text_cache.learn_text(self._services, request.text, statement, cached, params, warnings)
         if not cached.headings:
             return result
         name = partial(name_result_columns, result, cached.headings, params, list_planned_texts(statement, params))
@@ -191,7 +186,7 @@ class Runner:
         ok = await verbs.run_transaction_control(self._services, ctx, statement)
         if text is not None and not statement.literals:
             names = found.literals if statement.type in verbs.SAVEPOINT_KEYWORDS and (found := cut(text.sql)) else ()
-            learn_text(self._text_cache, self._services, text, statement, None, names)
+            self._text_cache.learn_text(self._services, text, statement, None, names)
         return ok
 
     async def _run_dynamic_sql(self, ctx: SessionContext, statement: Statement) -> Result:

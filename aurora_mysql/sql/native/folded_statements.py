@@ -16,8 +16,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.types import Folded, Template
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.caches.cache_budget import CachedPlan, Part
-from aurora_mysql.sql.caches.native_entries import CompiledEntry
-from aurora_mysql.sql.caches.requirements import Requirements
+from aurora_mysql.sql.caches.native_entries import CompiledEntry, Requirements
 from aurora_mysql.sql.caches.text_cache import KnownStatement
 from aurora_mysql.sql.context.execution_hints import planning_with_hints, read_hints
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
@@ -25,8 +24,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.native.command_columns import describe_columns, require_spelling
-from aurora_mysql.sql.native.command_output import ResultFormat
+from aurora_mysql.sql.native.command_output import ResultFormat, describe_columns, require_spelling
 from aurora_mysql.sql.native.commands import build_command, find_max_byte, require_native_hints
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode

@@ -5,19 +5,18 @@ from __future__ import annotations
 import logging
 import sys
 import weakref
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from functools import partial
 from typing import Any
+from weakref import WeakValueDictionary
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Template
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.caches.cache_budget import ENTRY_BYTES
-from aurora_mysql.sql.caches.environment import Environment
-from aurora_mysql.sql.caches.native_entries import CompiledEntry, PreparedAnswer, PreparedEntry
+from aurora_mysql.sql.caches.native_entries import CompiledEntry, PreparedAnswer, PreparedEntry, Requirements
 from aurora_mysql.sql.caches.object_sizes import measure
-from aurora_mysql.sql.caches.requirements import Requirements
-from aurora_mysql.sql.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
+from aurora_mysql.sql.caches.text_cache import Environment, Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.execution_hints import planning_with_hints
 from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, NotNativeError, PythonReason, require
@@ -26,8 +25,7 @@ from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
-from aurora_mysql.sql.native.command_columns import describe_columns, require_spelling
-from aurora_mysql.sql.native.command_output import ResultFormat
+from aurora_mysql.sql.native.command_output import ResultFormat, describe_columns, require_spelling
 from aurora_mysql.sql.native.commands import (
     CALL_CONSTANTS,
     build_call,
@@ -325,3 +323,41 @@ class NativeStatements:
         return _native.Statement(plan, tag, template, header, len(known.warnings)), (
             selector if own_sized or template.same_length else None
         )
+
+
+class NativeCaches:
+    """Keeps the statements of each kind of session: one account, database, set of settings and result format.
+
+    It belongs to the event loop. A cache lasts as long as a session uses it, or the budget has one of its entries.
+    """
+
+    def __init__(self, services: InstanceServices, planning: Planning, text_cache: KnownStatements) -> None:
+        self._services, self._planning, self._text_cache = services, planning, text_cache
+        self._caches: WeakValueDictionary[Hashable, NativeStatements] = WeakValueDictionary()
+        self._catalog = services.engine.catalog
+        self._catalog_changes = 0
+
+    def clear(self) -> None:
+        for cache in self._caches.values():
+            cache.clear()
+
+    def get_version(self) -> Hashable:
+        """Return what :meth:`find` depends on apart from its arguments."""
+        engine = self._services.engine
+        self._catalog_changes += engine.catalog is not self._catalog
+        self._catalog = engine.catalog
+        values = engine.irregular_values.version
+        return self._catalog_changes, self._services.variables.version, values, engine.is_writer
+
+    def find(self, ctx: SessionContext, results: ResultFormat, *, reads_lock: bool) -> NativeStatements:
+        """Return the statements for the session as it is now, but in a transaction whose plain queries lock or not."""
+        environment = self._planning.environment(ctx, reads_lock=reads_lock)
+        key = (environment, ctx.user.user, ctx.user.host, ctx.roles, results)
+        older = self._caches.get(key)
+        if older is not None and older.is_current:
+            return older
+        cache = NativeStatements(self._services, self._planning, self._text_cache, environment, results)
+        if older is not None:
+            cache.inherit(ctx, older)
+        self._caches[key] = cache
+        return cache

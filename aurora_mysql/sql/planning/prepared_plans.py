@@ -8,14 +8,13 @@ from functools import partial
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import ER, MySQLError, mysql_error
-from aurora_mysql.sql.caches.cache_budget import CachedPlan
 from aurora_mysql.sql.caches.text_cache import KnownStatement, KnownStatements, nulls_of
 from aurora_mysql.sql.context.execution_hints import planning_with_hints, read_hints
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
+from aurora_mysql.sql.parse.bound_values import list_value_kinds
 from aurora_mysql.sql.parse.column_names import list_planned_texts, literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import has_several_rows
@@ -26,12 +25,7 @@ from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.planning.long_statements import try_bind_sample
-from aurora_mysql.sql.planning.statement_plans import (
-    LONG_SQL_THRESHOLD,
-    TOKEN_THRESHOLD,
-    Planning,
-    should_bind_in_thread,
-)
+from aurora_mysql.sql.planning.statement_plans import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planned, Planning
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.embedded_sql import shows_diagnostics
 from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
@@ -115,7 +109,7 @@ async def _warn_if_invalid(planning: Planning, ctx: SessionContext, statement: S
 
 async def _try_plan_sample(
     planning: Planning, ctx: SessionContext, sql: str, mode: SqlMode, count: int
-) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]] | None:
+) -> tuple[Statement, Planned] | None:
     """Return the sample with 1 for each placeholder, and its plan. It has the statement's result columns."""
     if not _MIN_FOLDED_PLACEHOLDERS <= count <= _MAX_PLACEHOLDERS:
         return None
@@ -133,11 +127,9 @@ async def _try_plan_sample(
 
 async def _try_plan_probe(
     planning: Planning, ctx: SessionContext, statement: Statement
-) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]] | None:
+) -> tuple[Statement, Planned] | None:
     """Return the statement with dummy values and its plan, or None if only an execution may refuse it."""
-    probe = (
-        await bind_any(planning, ctx, statement, [1] * statement.param_count) if statement.param_count else statement
-    )
+    probe = await planning.bind_any(ctx, statement, [1] * statement.param_count) if statement.param_count else statement
     try:
         return probe, await planning.plan_any(ctx, probe)
     except MySQLError as error:
@@ -146,13 +138,6 @@ async def _try_plan_probe(
         if error.errno == ER.PARSE_ERROR and probe.text != statement.text:
             await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
         raise
-
-
-async def bind_any(planning: Planning, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> Statement:
-    """Bind parameters of any size, in a worker thread if that is expensive."""
-    if should_bind_in_thread(params):
-        return await planning.bind_in_thread(ctx, statement, params)
-    return bind(statement, params)
 
 
 async def bind_execution(
@@ -164,7 +149,7 @@ async def bind_execution(
     async def bind_whole() -> Statement:
         if prepared.is_sample:
             prepared.statement, prepared.is_sample = await planning.read_statement(ctx, sql, mode), False
-        return await bind_any(planning, ctx, prepared.statement, params)
+        return await planning.bind_any(ctx, prepared.statement, params)
 
     is_long = len(params) > TOKEN_THRESHOLD
     sample = await try_bind_sample(ctx, sql, mode, params, bind_whole, in_thread=True) if is_long else None

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import fields, replace
 from functools import partial
 from itertools import takewhile
 
-from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.model import Catalog, View
 from aurora_mysql.catalog.name_case import lower_for_search
 from aurora_mysql.core.types import LongStatement
 from aurora_mysql.engine.waits import Wait, Waiting
@@ -16,9 +16,10 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.operations.variables import find_variable_type
 from aurora_mysql.sql.builtins import select_names
 from aurora_mysql.sql.caches.cache_budget import CacheBudget, CachedPlan
-from aurora_mysql.sql.caches.environment import Environment
-from aurora_mysql.sql.caches.object_sizes import detach_and_measure, measure
+from aurora_mysql.sql.caches.object_sizes import measure
 from aurora_mysql.sql.caches.plan_cache import PlanCache, PlanKey
+from aurora_mysql.sql.caches.text_cache import Environment
+from aurora_mysql.sql.compiler.queries import RecordingContext
 from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
@@ -44,7 +45,6 @@ from aurora_mysql.sql.planning.long_statements import (
     try_convert_placeholders,
     try_fold_tokens,
 )
-from aurora_mysql.sql.planning.long_views import find_long_views
 from aurora_mysql.sql.planning.threads import PlanningThreads
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.dispatch.planners import plan_text
@@ -69,15 +69,11 @@ MAX_REPLANS = 20
 MAX_CACHED_CHECKS = 256
 
 
+#: A plan, and the literals of the statement in the order in which the plan takes them.
+Planned = tuple[CachedPlan, Sequence[Value]]
+
 _STRING_TYPES = (str, bytes)
 _FOLDABLE_NAMES = select_names(lambda function: function.folds)
-
-
-def should_bind_in_thread(values: Sequence[Value]) -> bool:
-    """Return True if the parameters are too many or too long to bind on the event loop."""
-    return len(values) > TOKEN_THRESHOLD or any(
-        [isinstance(value, _STRING_TYPES) and len(value) > LONG_SQL_THRESHOLD for value in values]
-    )
 
 
 class Planning:
@@ -99,36 +95,33 @@ class Planning:
     def catalog(self) -> Catalog:
         return self._engine.catalog
 
-    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> Environment:
-        """Return the state in which equal texts have the same plan. `reads_lock` overrides the session's."""
-        temporary = (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None
-        return self._describe_state(ctx, reads_lock, temporary)
-
-    def _describe_state(
-        self, ctx: SessionContext, reads_lock: bool | None = None, temporary: tuple[int, int] | None = None
+    def environment(
+        self, ctx: SessionContext, *, reads_lock: bool | None = None, is_shared: bool = False
     ) -> Environment:
-        """Return the environment. The plan cache leaves out `temporary`, because it checks those tables itself."""
+        """Return the state in which equal texts have the same plan. `reads_lock` overrides the session's.
+
+        One that `is_shared` leaves out the temporary tables, which the plan cache checks itself.
+        """
+        catalog, variables = self._engine.catalog, self.services.variables
         return Environment(
             ctx.database,
-            self._engine.catalog.major_version,
-            self._engine.catalog.lower_case_table_names,
+            catalog.major_version,
+            catalog.lower_case_table_names,
             ctx.settings,
             bool(ctx.call_stack.programs),
             statements.reads_lock(self.services, ctx) if reads_lock is None else reads_lock,
             ctx.call_stack.locks_program_reads,
             ctx.call_stack.locks_value_reads and self._engine.is_writer,
-            self.services.variables.global_value("ngram_token_size"),
-            self.services.variables.global_value("log_queries_not_using_indexes"),
-            temporary,
+            variables.global_value("ngram_token_size"),
+            variables.global_value("log_queries_not_using_indexes"),
+            (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables and not is_shared else None,
         )
 
     def split(self, ctx: SessionContext, sql: str) -> list[Statement]:
         """Split SQL text into statements according to the session's sql_mode."""
         return split_in_mode(sql, ctx.settings.sql_mode, self.catalog.engine_version)
 
-    async def plan_any(
-        self, ctx: SessionContext, statement: Statement, *, folds_lists: bool = True
-    ) -> tuple[CachedPlan, Sequence[Value]]:
+    async def plan_any(self, ctx: SessionContext, statement: Statement, *, folds_lists: bool = True) -> Planned:
         """Plan a statement of any size, in a worker thread if it is expensive.
 
         As in MySQL, a string for a placeholder in a numeric context counts as a number.
@@ -151,7 +144,7 @@ class Planning:
 
     async def _try_plan_sample(
         self, ctx: SessionContext, statement: Statement, sample: Statement, folded: LongStatement
-    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+    ) -> Planned | None:
         """Return the plan of a statement's sample with the parameters for all units, if it serves them."""
         warning_count = len(ctx.warnings)
         try:
@@ -169,9 +162,7 @@ class Planning:
         del ctx.warnings[warning_count:]
         return None
 
-    async def _plan_any_form(
-        self, ctx: SessionContext, statement: Statement, *, folds_lists: bool
-    ) -> tuple[CachedPlan, Sequence[Value]]:
+    async def _plan_any_form(self, ctx: SessionContext, statement: Statement, *, folds_lists: bool) -> Planned:
         if statement.type in ("INSERT", "REPLACE") and (statement.rows is not None or not statement.sample):
             if (planned := await self._try_plan_rows(ctx, statement)) is not None:
                 return planned
@@ -191,9 +182,7 @@ class Planning:
         folded = await self._try_plan_folded(ctx, statement) if folds_lists else None
         return folded or await self._plan_any(ctx, statement, ())
 
-    async def _try_plan_rows(
-        self, ctx: SessionContext, statement: Statement
-    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+    async def _try_plan_rows(self, ctx: SessionContext, statement: Statement) -> Planned | None:
         """Return the plan for one execution of an INSERT of several rows, which runs the plan of their sample."""
         sample: Statement | None = statement
         # A stored program compiles the plan of a short statement.
@@ -207,9 +196,7 @@ class Planning:
             return None
         return replace(cached, plan=plan), params
 
-    async def _try_plan_folded(
-        self, ctx: SessionContext, statement: Statement
-    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+    async def _try_plan_folded(self, ctx: SessionContext, statement: Statement) -> Planned | None:
         """Return the plan for lists of any length and its parameters, or None if the statement needs its own."""
         if is_long := may_have_long_runs(statement):
             found = await self._threads.run(ctx, statement.length, partial(try_fold_tokens, ctx, statement))
@@ -221,17 +208,13 @@ class Planning:
         # A shape that is planned in advance recurs, so it also gets the plan for its own lengths.
         return planned if is_long or not ctx.client.is_background else None
 
-    async def _plan_any(
-        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
-    ) -> tuple[CachedPlan, Sequence[Value]]:
+    async def _plan_any(self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]) -> Planned:
         # Only `plan` knows the types of user variables.
         if self._is_expensive(statement) or (ctx.client.is_background and not _list_variable_types(ctx, statement)):
-            return await self.plan_in_thread(ctx, statement, levels)
+            return await self._plan_in_thread(ctx, statement, levels)
         return self.plan(ctx, statement, levels)
 
-    def plan(
-        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
-    ) -> tuple[CachedPlan, Sequence[Value]]:
+    def plan(self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()) -> Planned:
         """Return a statement's plan and its literals in the plan's order. `levels` are its folded nesting levels.
 
         Raises:
@@ -242,9 +225,7 @@ class Planning:
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx, ctx), None), plan_ctx.params
         shape = parameterize(statement)
         variables = _list_variable_types(ctx, statement)
-        key = (shape.key, shape.rewrites_literals, levels, statement.into, self._describe_state(ctx), *variables)
-        key += _list_checked_types(ctx, statement)
-        cached = self._find_plan(ctx, key, shape.params, statement)
+        key, cached = self._find_plan(ctx, statement, shape, (levels, *variables))
         if cached is None:
             plan_ctx = self._begin_plan(ctx, statement, shape.params)
             plan_ctx.typed_variables = statement.typed_variables.union(name.lower() for name, _ in variables)
@@ -260,19 +241,20 @@ class Planning:
 
     async def read_statement(self, ctx: SessionContext, sql: str, mode: SqlMode) -> Statement:
         """Tokenize a text of any length. Raises 1064 or 1065 unless it has exactly one statement."""
-        is_long = len(sql) > LONG_SQL_THRESHOLD
-        found = (
-            await self.split_in_thread(ctx, sql, mode)
-            if is_long
-            else split_in_mode(sql, mode, self.catalog.engine_version)
-        )
+        if len(sql) > LONG_SQL_THRESHOLD:
+            found = await self.split_in_thread(ctx, sql, mode)
+        else:
+            found = split_in_mode(sql, mode, self.catalog.engine_version)
         if len(found) != 1:
             raise mysql_error(ER.EMPTY_QUERY) if not found else syntax_error(found[1].text, 0)
         return found[0]
 
-    async def bind_in_thread(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
-        chars = sum([len(value) for value in values if isinstance(value, _STRING_TYPES)])
-        return await self._threads.run(ctx, chars, partial(bind, statement, values))
+    async def bind_any(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
+        """Bind parameters, in a worker thread if they are too many or too long for the event loop."""
+        lengths = [len(value) for value in values if isinstance(value, _STRING_TYPES)]
+        if len(values) > TOKEN_THRESHOLD or max(lengths, default=0) > LONG_SQL_THRESHOLD:
+            return await self._threads.run(ctx, sum(lengths), partial(bind, statement, values))
+        return bind(statement, values)
 
     def _is_expensive(self, statement: Statement) -> bool:
         """Return True if planning the statement would block the event loop for too long."""
@@ -280,13 +262,11 @@ class Planning:
             return True
         views = self._engine.catalog.views
         if views is not self._views:
-            self._views, self._long_views = views, find_long_views(views.values(), _LONG_VIEW_THRESHOLD)
+            self._views, self._long_views = views, _find_long_views(views.values())
         names = self._long_views
         return bool(names) and any([lower_for_search(token.strip("`")) in names for token in statement.tokens])
 
-    async def plan_in_thread(
-        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
-    ) -> tuple[CachedPlan, Sequence[Value]]:
+    async def _plan_in_thread(self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]) -> Planned:
         """Plan an expensive statement in a worker thread, retrying if something that it uses changes meanwhile."""
         chars = statement.length
         shape = None
@@ -296,9 +276,7 @@ class Planning:
         for _ in range(MAX_REPLANS):
             environment = self.environment(ctx)
             if shape is not None:
-                key = (shape.key, shape.rewrites_literals, levels, statement.into, self._describe_state(ctx))
-                key += _list_checked_types(ctx, statement)
-                cached = self._find_plan(ctx, key, shape.params, statement)
+                key, cached = self._find_plan(ctx, statement, shape, (levels,))
                 if cached is not None:
                     return cached, shape.params
             plan_ctx = self._begin_plan(ctx, statement, () if shape is None else shape.params)
@@ -309,14 +287,17 @@ class Planning:
         raise mysql_error(ER.TABLE_DEF_CHANGED)
 
     def _find_plan(
-        self, ctx: SessionContext, key: PlanKey, params: Sequence[Value], statement: Statement
-    ) -> CachedPlan | None:
-        """Return a plan that all sessions share, or else one for the session's own temporary tables."""
+        self, ctx: SessionContext, statement: Statement, shape: Fingerprint, details: PlanKey
+    ) -> tuple[PlanKey, CachedPlan | None]:
+        """Return the key, with a plan that all sessions share, or else one for the session's own temporary tables."""
+        key = (shape.key, shape.rewrites_literals, statement.into, self.environment(ctx, is_shared=True), *details)
+        for name in sorted(statement.typed_variables):
+            key += ((name, name in ctx.user_variables, find_variable_type(ctx.user_variables.get(name))),)
         temporary = ctx.temporary.tables
-        cached = self._plans.get(key, params, statement, temporary)
+        cached = self._plans.get(key, shape.params, statement, temporary)
         if cached is None and temporary:
-            return self._plans.get((*key, ctx.connection_id), params, statement, temporary)
-        return cached
+            cached = self._plans.get((*key, ctx.connection_id), shape.params, statement, temporary)
+        return key, cached
 
     def _begin_plan(self, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> PlanContext:
         """Return a context that records what the plan depends on."""
@@ -356,12 +337,9 @@ class Planning:
     def context(self, ctx: SessionContext, text: str, params: Sequence[Value]) -> PlanContext:
         """Return a planning context for the statement `text`."""
         catalog = ctx.overlay_temporary_tables(self._engine.catalog)
-        plan_ctx = PlanContext(
-            catalog, ctx.database, ctx, self._engine, self.services, text, params, needs=RequiredPrivileges()
-        )
-        if self.services.variables.global_value("log_queries_not_using_indexes"):
-            plan_ctx.bound_queries = []
-        return plan_ctx
+        logs_scans = self.services.variables.global_value("log_queries_not_using_indexes")
+        kind = RecordingContext if logs_scans else PlanContext
+        return kind(catalog, ctx.database, ctx, self._engine, self.services, text, params, needs=RequiredPrivileges())
 
     def check_privileges(self, ctx: SessionContext, cached: CachedPlan) -> None:
         """Raise 1142 or a similar error if the session's user or a view's definer lacks a required privilege.
@@ -396,13 +374,6 @@ def _list_variable_types(ctx: SessionContext, statement: Statement) -> list[tupl
     return [(name, t) for name in names if (t := find_variable_type(ctx.user_variables.get(name.lower()))) is not None]
 
 
-def _list_checked_types(ctx: SessionContext, statement: Statement) -> tuple[Hashable, ...]:
-    """Return the part of a plan's key for `Statement.typed_variables`."""
-    values = ctx.user_variables
-    names = sorted(statement.typed_variables)
-    return tuple([(name, name in values, find_variable_type(values.get(name))) for name in names])
-
-
 def _parameterize_and_hash(statement: Statement) -> Fingerprint:
     shape = parameterize(statement)
     hash(shape.key)  # the string caches its hash, which saves the event loop the work
@@ -411,27 +382,45 @@ def _parameterize_and_hash(statement: Statement) -> Fingerprint:
 
 def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext, ctx: SessionContext) -> Plan:
     """Build and count a plan. `shape` is the parameterized statement, or None if it has a hand-written parser."""
-    if shape is None:
-        return _run_planner(None, statement, plan_ctx)
-    with plan_ctx.services.planning_counters.measure(is_background=ctx.client.is_background):
-        return _run_planner(shape, statement, plan_ctx)
-
-
-def _run_planner(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext) -> Plan:
-    with privileges.mask_planning_errors(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs):
+    catalog = plan_ctx.engine.catalog
+    try:
         if shape is None:
             return plan_text(statement, plan_ctx)
-        plan_ctx.single_use = len(shape.tokens) > _MAX_CACHED_TOKENS
-        plan_ctx.inlined_params = None if plan_ctx.single_use else set()
-        with plan_ctx.planning():
-            plan = plan_parameterized(shape, statement, plan_ctx)
-            queries, plan_ctx.bound_queries = plan_ctx.bound_queries, None
-            if queries:
-                row_context = RowContext.from_plan(plan_ctx)
-                plan_ctx.scans_table = any(scans_table(*query, row_context) for query in queries)
+        work = partial(_plan_shape, shape, statement, plan_ctx)
+        return plan_ctx.services.planning_counters.measure(work, is_background=ctx.client.is_background)
+    except MySQLError as error:
+        privileges.mask_planning_error(error, catalog, ctx, plan_ctx.needs)
+        raise
+
+
+def _plan_shape(shape: Fingerprint, statement: Statement, plan_ctx: PlanContext) -> Plan:
+    plan_ctx.single_use = len(shape.tokens) > _MAX_CACHED_TOKENS
+    plan_ctx.inlined_params = None if plan_ctx.single_use else set()
+    with plan_ctx.planning():
+        plan = plan_parameterized(shape, statement, plan_ctx)
+        if isinstance(plan_ctx, RecordingContext):
+            row_context = RowContext.from_plan(plan_ctx)
+            plan_ctx.scans_table = any(scans_table(*query, row_context) for query in plan_ctx.bound_queries)
+            plan_ctx.bound_queries.clear()
     if plan.cacheable and not plan_ctx.single_use:
         release_snapshot(plan_ctx.catalog, plan_ctx.engine)
-        plan_ctx.plan_bytes = detach_and_measure(
-            plan, plan_ctx.pinned_params | (plan_ctx.inlined_params or set()), plan_ctx.services
-        )
+        pinned = plan_ctx.pinned_params | (plan_ctx.inlined_params or set())
+        plan_ctx.plan_bytes = measure(plan, plan_ctx.services, pinned=pinned)
     return plan
+
+
+def _find_long_views(views: Iterable[View]) -> frozenset[str]:
+    """Return the lower-case names of the views that make even a short statement slow to plan, or may read one."""
+    names: set[str] = set()
+    others: list[View] = []
+    for view in views:
+        if len(view.definition) > _LONG_VIEW_THRESHOLD:
+            names.add(lower_for_search(view.name))
+        else:
+            others.append(view)
+    new = set(names)
+    texts = [(lower_for_search(view.name), lower_for_search(view.definition)) for view in others] if new else []
+    while new:
+        new = {name for name, text in texts if name not in names and any(inner in text for inner in new)}
+        names |= new
+    return frozenset(names)

@@ -26,8 +26,7 @@ from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram, SuppliedSearch
 from aurora_mysql.sql.parse.samples import PackedParams, get_list_work
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.effects_mark import EffectsMark
-from aurora_mysql.sql.run.row_runner import list_literals, load_tables, needs_exact_calls, open_for_program
+from aurora_mysql.sql.run.row_runner import EffectsMark, list_literals, load_tables, needs_exact_calls, open_for_program
 from aurora_mysql.sql.run.supplied_rows import supply_rows
 
 #: A statement fails with a lock wait timeout if what it reads changes this many times under it.

@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.admission import LONG_QUERY_S
@@ -15,14 +14,12 @@ from aurora_mysql.engine.transaction.read_view import begins_with_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.context.read_offload import ReadRequest
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.parse.samples import get_list_work
 from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.services import InstanceServices
 
 
 async def can_offload(

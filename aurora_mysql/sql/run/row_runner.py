@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -21,12 +22,12 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.context.named_locks import release_lock
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, PAUSE, WAITING_WORK, Attempt, Found
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram, TableUse
 from aurora_mysql.sql.parse.samples import PackedParams, get_list_work
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.effects_mark import EffectsMark
 
 #: DuckDB scans a larger table faster.
 MAX_SCANNED_ROWS = 3000
@@ -43,6 +44,30 @@ _SCANNED_ROW_WORK = 40
 _CATALOG_VALUE_WORK = 40
 #: A query whose functions change state waits until the row store has loaded tables of up to this size.
 _MAX_AWAITED_ROWS = 200_000
+
+
+class EffectsMark:
+    """Remembers a session's writes, user variables, named locks and temporary tables, if its query `has_effects`.
+
+    The query can start again after `undo`. As after any rollback, row locks stay and AUTO_INCREMENT values are lost.
+    """
+
+    __slots__ = ("_ctx", "_mark", "_named_locks", "_temporary", "_tx", "_variables")
+
+    def __init__(self, run: Run, *, has_effects: bool) -> None:
+        self._ctx, self._tx = run.ctx, run.tx if has_effects else None
+        if self._tx is not None:
+            self._mark, self._variables = self._tx.statement_mark(), run.ctx.user_variables.copy()
+            self._named_locks, self._temporary = run.ctx.named_locks.copy(), set(run.ctx.temporary.tables)
+
+    async def undo(self) -> None:
+        if self._tx is not None:
+            self._ctx.user_variables.restore(self._variables)
+            for name in (Counter(self._ctx.named_locks) - Counter(self._named_locks)).elements():
+                release_lock(self._tx.engine, self._ctx, name)
+            await self._tx.go_back_to(self._mark)
+            for key in self._ctx.temporary.tables.keys() - self._temporary:
+                self._ctx.temporary.remove(key)
 
 
 class RowRun:

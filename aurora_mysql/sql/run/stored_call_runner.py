@@ -1,4 +1,4 @@
-"""Run a query repeatedly until the results of all its stored function calls are known."""
+"""Runs the calls that DuckDB can't make itself: stored functions, and those that may wait, such as GET_LOCK()."""
 
 from __future__ import annotations
 
@@ -8,13 +8,16 @@ from typing import TypeVar
 import duckdb
 
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.udf.stored_calls import CallResults
 
 _R = TypeVar("_R")
@@ -75,3 +78,18 @@ class StoredCallRunner:
                     await time_slice.yield_now()
                 value = await call.evaluate(arguments, self._services, ctx, self._tx, busy_tables)
                 results.answer(call_site, key, value)
+
+
+async def run_session_calls(
+    query: CompiledQuery, services: InstanceServices, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+) -> None:
+    """Run the calls that precede a query because they may wait, and leave their results where the query reads them."""
+    for call in query.calls:
+        row = () if call.arguments is None else await _compute_row(call.arguments, ctx, tx, params)
+        ctx.statement.call_results[call.number] = await call.run(services.engine, ctx, list(row))
+
+
+async def _compute_row(query: CompiledQuery, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Row:
+    if (found := await try_run(query.program, ctx, tx, params)) is not None:
+        return found.rows[0]
+    return (await run_query(tx, query.sql, bind_sources(query.sources, ctx, tx, params), tables=[])).rows[0]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from aurora_mysql.sql.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.caches.text_cache import ClientText
 from aurora_mysql.sql.context.execution_hints import planning_with_hints, read_hints
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.session import SessionContext
@@ -18,8 +18,7 @@ from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.planning.long_statements import is_worth_folding, try_read_sample
 from aurora_mysql.sql.planning.prepared_plans import bind_execution, learn_execution, list_cached_kinds
-from aurora_mysql.sql.planning.statement_plans import LONG_SQL_THRESHOLD, Planning
-from aurora_mysql.sql.planning.text_entries import ClientText, learn_text
+from aurora_mysql.sql.planning.statement_plans import LONG_SQL_THRESHOLD, Planned, Planning
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.call import is_stored_call, resolve_call
 
@@ -27,7 +26,7 @@ from aurora_mysql.sql.routines.call import is_stored_call, resolve_call
 async def plan_text(executor: Executor, ctx: SessionContext, sql: str) -> None:
     """Plan a text with one statement. Raises the errors of planning and of the privilege check."""
     planning = executor.planning
-    text = ClientText(sql, planning.environment(ctx), ctx.settings)
+    text = ClientText(sql, planning.environment(ctx))
     read_whole = partial(planning.read_statement, ctx, sql, ctx.settings.sql_mode)
     statement = None
     if is_worth_folding(sql):
@@ -42,7 +41,7 @@ async def plan_text(executor: Executor, ctx: SessionContext, sql: str) -> None:
     warnings = find_form_warnings(statement)
     cached, params = await _plan_and_check(planning, ctx, statement)
     if statement.sample is None and planning.environment(ctx) == text.environment:
-        learn_text(executor.text_cache, executor.services, text, statement, cached, params, warnings)
+        executor.text_cache.learn_text(executor.services, text, statement, cached, params, warnings)
 
 
 async def plan_execution(executor: Executor, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> None:
@@ -68,9 +67,7 @@ def _look_up_call(executor: Executor, ctx: SessionContext, statement: Statement)
     look_up_procedure(routine, executor.services, ctx)
 
 
-async def _plan_and_check(
-    planning: Planning, ctx: SessionContext, statement: Statement
-) -> tuple[CachedPlan, Sequence[Value]]:
+async def _plan_and_check(planning: Planning, ctx: SessionContext, statement: Statement) -> Planned:
     with planning_with_hints(read_hints(statement) if statement.hints else None, planning.services.variables, ctx):
         cached, params = await planning.plan_any(ctx, statement)
     planning.check_privileges(ctx, cached)

@@ -6,7 +6,7 @@ import struct
 from typing import TYPE_CHECKING
 
 from aurora_mysql.session.mysql.protocol import server_packets
-from aurora_mysql.session.mysql.protocol.wire import frame
+from aurora_mysql.session.mysql.protocol.wire import frame, frame_all
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.prepared_statement import Prepared
@@ -16,14 +16,8 @@ _ID_OFFSET = 5
 _SEQUENCE_NUMBERS = 256
 
 
-def _frame_definitions(packets: list[bytes], earlier_count: int = 0) -> bytes:
-    return b"".join(
-        frame(packet, sequence % _SEQUENCE_NUMBERS) for sequence, packet in enumerate(packets, 2 + earlier_count)
-    )
-
-
 #: The definitions of parameters differ only in their sequence numbers, so they repeat after these.
-_PARAMETER_CYCLE = _frame_definitions([server_packets.PARAMETER_DEFINITION] * _SEQUENCE_NUMBERS)
+_PARAMETER_CYCLE = frame_all([server_packets.PARAMETER_DEFINITION] * _SEQUENCE_NUMBERS, 2)
 
 
 class PreparedText:
@@ -44,8 +38,8 @@ class PreparedText:
         parameters = [server_packets.PARAMETER_DEFINITION] * rest + ending if prepared.param_count else []
         columns = [server_packets.column_definition(column, collation) for column in prepared.columns or ()]
         start = frame(server_packets.prepare_ok(0, len(columns), prepared.param_count, 0), 1)
-        start += _PARAMETER_CYCLE * cycles + _frame_definitions(parameters)
-        self._response = start + _frame_definitions(columns + ending if columns else [], len(parameters))
+        start += _PARAMETER_CYCLE * cycles + frame_all(parameters, 2)
+        self._response = start + frame_all(columns + ending if columns else [], 2 + len(parameters))
         ends = ((parameters, len(start)), (columns, len(self._response)))
         #: An EOF packet ends with the session's status flags.
         self._eof_ends = tuple([end for packets, end in ends if packets and ending])

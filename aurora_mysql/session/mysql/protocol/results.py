@@ -14,8 +14,8 @@ from aurora_mysql.session.mysql.protocol import server_packets as packets
 from aurora_mysql.session.mysql.protocol.charsets import codec_of
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.session.mysql.protocol.text_encoding import convert_value
-from aurora_mysql.session.mysql.protocol.wire import frame, frames, lenenc_int
-from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
+from aurora_mysql.session.mysql.protocol.wire import frame_all, frames, lenenc_int
+from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value, list_value_formats
 
 #: Data that can be written to a socket.
 Buffer = bytes | bytearray
@@ -36,7 +36,7 @@ class ResultEncoder:
         self.columns = columns
         self.codec = codec_of(COLLATIONS[collation].charset)
         self.definitions = [packets.column_definition(column, collation) for column in columns]
-        self._rows = PacketEncoder([column.value_format for column in columns])
+        self._rows = PacketEncoder(list_value_formats(columns))
         self._convert = partial(convert_value, self.codec)
         self._first = self._build_header(1)
 
@@ -45,11 +45,8 @@ class ResultEncoder:
         return self._first if sequence == 1 else self._build_header(sequence)
 
     def _build_header(self, sequence: int) -> tuple[bytes, int]:
-        parts = [frame(lenenc_int(len(self.definitions)), sequence)]
-        for definition in self.definitions:
-            sequence += 1
-            parts.append(frame(definition, sequence))
-        return b"".join(parts), sequence + 1 & 0xFF
+        payloads = [lenenc_int(len(self.definitions)), *self.definitions]
+        return frame_all(payloads, sequence), sequence + len(payloads) & 0xFF
 
     def encode_rows(self, rows: Sequence[Sequence[Value]], sequence: int, *, binary: bool) -> tuple[bytes, int]:
         """Return the packets of `rows`, numbered from `sequence`, and the next sequence number."""

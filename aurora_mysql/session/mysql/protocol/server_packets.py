@@ -12,8 +12,8 @@ from mysql_mimic.types import Capabilities, ServerStatus
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.protocol import constants
-from aurora_mysql.session.mysql.protocol.charsets import codec_of
-from aurora_mysql.session.mysql.protocol.text_encoding import encode_str
+from aurora_mysql.session.mysql.protocol.charsets import CODECS
+from aurora_mysql.session.mysql.protocol.text_encoding import encode_names, encode_str
 from aurora_mysql.session.mysql.protocol.wire import lenenc_bytes, lenenc_int
 from aurora_mysql.sql.result import ResultColumn
 
@@ -101,7 +101,7 @@ def auth_more_data(data: bytes) -> bytes:
 def column_definition(column: ResultColumn, collation: str) -> bytes:
     """Build a protocol 4.1 column definition for a client that receives text in `collation`."""
     charset = CHARSETS[COLLATIONS[collation].charset]
-    codec = codec_of(charset.name)
+    codec = CODECS.get(charset.name, "utf-8")
     names = (column.schema, column.table, column.org_table, column.name, column.org_name)
     binary = column.collation_id == constants.COLLATION_BINARY
     length_bytes = column.length_bytes
@@ -110,7 +110,7 @@ def column_definition(column: ResultColumn, collation: str) -> bytes:
     return b"".join(
         (
             b"\x03def",
-            *[lenenc_bytes(encode_str(name, codec)) for name in names],
+            encode_names(names, codec),
             b"\x0c",
             struct.pack(
                 "<HIBHBH",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 
@@ -29,6 +31,12 @@ def lenenc_bytes(data: bytes) -> bytes:
 def frame(payload: bytes, sequence: int) -> bytes:
     """Frame `payload` as one packet numbered `sequence`. It must be shorter than :data:`MAX_FRAME`."""
     return (len(payload) | (sequence & 0xFF) << 24).to_bytes(4, "little") + payload
+
+
+def frame_all(payloads: Iterable[bytes], sequence: int) -> bytes:
+    """Frame each payload as :func:`frame` does, with consecutive numbers from `sequence`."""
+    numbered = enumerate(payloads, sequence)
+    return b"".join([(len(one) | (number & 0xFF) << 24).to_bytes(4, "little") + one for number, one in numbered])
 
 
 def frames(payload: bytes, sequence: int) -> tuple[bytes, int]:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import TypeVar
+
+_Plan = TypeVar("_Plan")
 
 
 @dataclass(slots=True)
@@ -24,14 +26,14 @@ class PlanningCounters:
     count_pending: Callable[[], int] = lambda: 0
     get_cache_bytes: Callable[[], int] = lambda: 0
 
-    @contextmanager
-    def measure(self, *, is_background: bool) -> Iterator[None]:
-        """Count the plan that this thread builds in the block."""
+    def measure(self, build: Callable[[], _Plan], *, is_background: bool) -> _Plan:
+        """Build a plan on this thread, and count it."""
         totals = self.background if is_background else self.foreground
         began_ns = time.thread_time_ns()
         try:
-            yield
+            plan = build()
             totals.plans += 1
+            return plan
         finally:
             spent_ns = time.thread_time_ns() - began_ns
             totals.cpu_time_ns += spent_ns

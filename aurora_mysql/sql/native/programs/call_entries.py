@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.caches.environment import Environment
-from aurora_mysql.sql.caches.text_cache import KnownStatement, KnownStatements, cut, nulls_of
+from aurora_mysql.sql.caches.text_cache import Environment, KnownStatement, KnownStatements, cut, nulls_of
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bound_values import list_value_kinds

@@ -20,7 +20,6 @@ from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS
 from aurora_mysql.sql.bind.output import EXACT
@@ -30,11 +29,8 @@ from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 from aurora_mysql.sql.parse.fingerprint import parameterize
-from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.parse.parser import parse_fingerprint
-from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE
@@ -43,7 +39,7 @@ from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.dml.insert import InsertPlan, read_query
 from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
-from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.planner import parse_shape, plan_select
 from aurora_mysql.sql.statements.transactions.statements import abort, isolation_of
 from aurora_mysql.sql.type_rules.nullability import is_present_without_strict_mode
 from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
@@ -91,13 +87,9 @@ async def run_select(
     """
     statement = split_in_mode(text, run.ctx.settings.sql_mode)[0]
     shape = parameterize(statement)
-    tree, _ = parse_fingerprint(shape, statement.text)
-    fold_names(tree, run.catalog)
-    restore_rollup_calls(tree, run.catalog, run.database)
     engine, ctx = run.engine, run.ctx
     plan_ctx = run.make_context(ctx.overlay_temporary_tables(engine.catalog), statement.text)
-    plan_ctx.params = shape.params
-    restore_hex_literals(tree, shape.hex_params, plan_ctx)
+    tree = parse_shape(shape, statement.text, plan_ctx)
     isolation = isolation_of(run.services, ctx) if ctx.transaction is None else ctx.transaction.isolation
     # PostgreSQL locks no source. In a function or trigger, the query could wait for its own caller's locks.
     may_lock = engine.is_writer and ctx.postponed_keys is None and not ctx.is_in_substatement

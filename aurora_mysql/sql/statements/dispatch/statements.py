@@ -9,19 +9,16 @@ from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
-from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.bind.optimizer_hints import resolve_hints, unknown_key
 from aurora_mysql.sql.bind.output import EXACT, RETURNED
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
-from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.into_targets import mark_program_targets
 from aurora_mysql.sql.parse.meta_keys import IGNORES, PARAM
 from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.parse.parser import parse_fingerprint, parse_one_mysql
-from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, Statement, join_with_hints, split
@@ -44,12 +41,12 @@ from aurora_mysql.sql.statements.select.explain.options import try_parse_options
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.statements.select.locked_page import try_plan_locked_page
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
-from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.planner import parse_shape, plan_select
 from aurora_mysql.sql.statements.show.statements import plan_describe
 
 #: A statement that doesn't match has no subquery that assigns variables or locks rows.
 _ASSIGNS_OR_LOCKS = re.compile(" (?::=|FOR|LOCK) ", re.IGNORECASE)
-_HINTS = re.compile(" (?:USE|FORCE|IGNORE) ", re.IGNORECASE)
+_HINTS = re.compile(" (?:USE|FORCE|IGNORE) (?:INDEX|KEY) ", re.IGNORECASE)
 #: A sql_select_limit of at least this value means no limit.
 _NO_LIMIT = 2**62
 _WRITE_PLANNERS = {"insert": plan_insert, "update": plan_update, "delete": plan_delete}
@@ -87,15 +84,10 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
 
 
 def _parse(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expression:
-    tree, pinned = parse_fingerprint(shape, text)
-    fold_names(tree, plan_ctx.catalog)
-    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
-    plan_ctx.pinned_params |= pinned
     plan_ctx.placeholders = shape.placeholders
+    tree = parse_shape(shape, text, plan_ctx)
     if "/*+" in shape.key:
         resolve_hints(tree, plan_ctx)
-    if shape.hex_params:
-        restore_hex_literals(tree, shape.hex_params, plan_ctx)
     return plan_ctx.track_temporary(tree)
 
 

@@ -260,8 +260,7 @@ async def evaluate_all_in_duckdb(
             if results is not None:
                 return results
         del ctx.warnings[warned:]
-        ctx.user_variables.clear()
-        ctx.user_variables.update(variables)
+        ctx.user_variables.restore(variables)
     pairs = [(expression, expression.begin_execution(is_shared=True)) for expression in expressions]
     time_slice, results = TimeSlice(ctx), []
     for row in rows:

@@ -35,8 +35,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.locking_runner import read_with_locks
-from aurora_mysql.sql.run.session_calls import run_session_calls
-from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner, run_session_calls
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 
 _MAX_ATTEMPTS = 50

@@ -14,7 +14,7 @@ from sqlglot import exp
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.bind.output import RETURNED
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
-from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadOnlyPlan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.locks import LockPlan
@@ -33,7 +33,7 @@ _OUTER_CLAUSES = frozenset(("expressions", "from_", "joins", "order", "locks"))
 
 
 @dataclass
-class LockedPageQuery:
+class LockedPageQuery(ReadOnlyPlan):
     """See :class:`aurora_mysql.sql.context.plan.Plan`. `general` runs if the row executor gives up."""
 
     services: InstanceServices
@@ -41,9 +41,6 @@ class LockedPageQuery:
     general: MaterializingPlan
     columns: list[ResultColumn] | None
     cacheable: bool
-    writes: bool = False
-    is_ddl: bool = False
-    needs_transaction: bool = True
 
     @property
     def program(self) -> RowProgram | None:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.context.plan import ReadOnlyPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram
@@ -15,12 +16,8 @@ from aurora_mysql.sql.statements.select.result_clauses import store_into
 from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 
 
-class LockingQuery:
+class LockingQuery(ReadOnlyPlan):
     """See :class:`aurora_mysql.sql.context.plan.Plan`. `general` is the same query on the newest rows in DuckDB."""
-
-    writes = False
-    is_ddl = False
-    needs_transaction = True
 
     def __init__(self, locks: LockPlan, general: SelectPlan) -> None:
         self._locks, self._general = locks, general
@@ -48,8 +45,6 @@ class LockingQuery:
         if general.count_all:
             return general.finish(found.rows, ctx, params)
         ctx.found_rows = found.total
-        return (
-            store_into(general.into, found.rows, self.columns, ctx)
-            if general.into
-            else ResultSet(self.columns, found.rows)
-        )
+        if general.into:
+            return store_into(general.into, found.rows, self.columns, ctx)
+        return ResultSet(self.columns, found.rows)

@@ -8,6 +8,7 @@ from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
 from aurora_mysql.sql.bind.output import COUNTED_LIMITS, EXACT
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
 from aurora_mysql.sql.bind.target_rows import Target
@@ -17,24 +18,27 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadPlan
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.parse.fingerprint import Fingerprint
+from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.parse.meta_keys import INTO_NAMES
 from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.parse.parser import substitute_literals
+from aurora_mysql.sql.parse.parser import parse_fingerprint, substitute_literals
+from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.literal_variants import LiteralVariants
-from aurora_mysql.sql.run.row_query import RowQuery
-from aurora_mysql.sql.statements.select.assignment_order import mark_target_reads
+from aurora_mysql.sql.run.row_query import LiteralVariants, RowQuery
 from aurora_mysql.sql.statements.select.locking import (
     IS_INSERT_VALUE,
     LockClause,
+    LockedKeys,
     choose_lock_rules,
     find_rows_to_lock,
     lock_clause_of,
     mark_unlocked_tables,
     reads_all_rows,
     reads_no_rows,
+    restrict_to_locked,
 )
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
@@ -46,10 +50,21 @@ from aurora_mysql.sql.statements.select.result_clauses import (
     take_offset_and_limit,
 )
 from aurora_mysql.sql.statements.select.select_plan import SelectPlan
-from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, has_effects
-from aurora_mysql.sql.statements.select.skip_locked import LockedKeys, restrict_to_locked
+from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, has_effects, mark_target_reads
 from aurora_mysql.sql.statements.select.stateful_plan import plan_stateful
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
+
+
+def parse_shape(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expression:
+    """Return the tree of the statement `text`, and make its literals the parameters of `plan_ctx`. Raises 1064."""
+    tree, pinned = parse_fingerprint(shape, text)
+    fold_names(tree, plan_ctx.catalog)
+    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
+    plan_ctx.params = shape.params
+    plan_ctx.pinned_params |= pinned
+    if shape.hex_params:
+        restore_hex_literals(tree, shape.hex_params, plan_ctx)
+    return tree
 
 
 def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool = False) -> Plan:

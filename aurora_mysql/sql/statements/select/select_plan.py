@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import duckdb
 
@@ -31,6 +31,8 @@ from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
 from aurora_mysql.errors import ER, MySQLError, StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery, TargetQuery
+from aurora_mysql.sql.context.plan import ReadOnlyPlan
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import sleep
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
@@ -47,16 +49,11 @@ from aurora_mysql.sql.result import (
 )
 from aurora_mysql.sql.run.offload import can_offload, try_offload
 from aurora_mysql.sql.run.row_runner import try_run
-from aurora_mysql.sql.run.session_calls import run_session_calls
-from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner, run_session_calls
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
-from aurora_mysql.sql.statements.select.locking import LockClause, lock_rows
+from aurora_mysql.sql.statements.select.locking import LockClause, LockedKeys, fill_locked_keys, lock_rows
 from aurora_mysql.sql.statements.select.result_clauses import store_into
-from aurora_mysql.sql.statements.select.skip_locked import LockedKeys, fill_locked_keys
 from aurora_mysql.util.closing_stream import ClosingStream
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.context.services import InstanceServices
 
 _Batch = TypeVar("_Batch", list[Row], EncodedRows)
 
@@ -73,7 +70,7 @@ class _ConcurrentCommitError(StalePlanError):
 
 
 @dataclass
-class SelectPlan:
+class SelectPlan(ReadOnlyPlan):
     """The plan of a query that runs in DuckDB. See :class:`aurora_mysql.sql.context.plan.Plan`."""
 
     services: InstanceServices
@@ -96,9 +93,6 @@ class SelectPlan:
     count_all: bool = False
     into: list[str] = field(default_factory=list)
     cacheable: bool = True
-    writes: bool = False
-    is_ddl: bool = False
-    needs_transaction: bool = True
     #: Read the latest committed state instead of the read view, as a query with locks does.
     latest: bool = False
     #: An optimistic assumption has failed, so `exact` runs from now on.
@@ -422,22 +416,15 @@ class SelectPlan:
 
     def _staleness_error(self, tx: Transaction, newest: bool) -> StalePlanError | None:
         """Return an error if the fetched rows are invalid. `newest` means that they were read outside the read view."""
-        if self._has_stale_assumptions():
-            self.select.dependencies.expire()
+        select, engine = self.select, self.services.engine
+        has_other_case = not engine.case_stats.are_valid(select.lower().assumed)
+        self.needs_exact |= has_other_case
+        if has_other_case or engine.irregular_values.for_tables(select.tables) != select.irregular:
+            select.dependencies.expire()
             return StalePlanError("the plan's assumptions about table values no longer hold")
-        if newest and tx.keeps_view and not sees_newest(tx, self.select.tables):
+        if newest and tx.keeps_view and not sees_newest(tx, select.tables):
             return _ConcurrentCommitError("the tables changed after the read view was opened")
         return None
-
-    def _has_stale_assumptions(self) -> bool:
-        """Return True if the plan's assumptions about letter case or irregular values no longer hold.
-
-        The caller checks this after it has fetched rows, and must then plan the query again.
-        """
-        if not self.services.engine.case_stats.are_valid(self.select.lower().assumed):
-            self.needs_exact = True
-            return True
-        return self.services.engine.irregular_values.for_tables(self.select.tables) != self.select.irregular
 
     async def _lock_rows(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[set[KeyValues]]:
         """Lock the rows that the query reads, if they need it. Returns as :func:`lock_rows` does."""

@@ -21,7 +21,7 @@ from aurora_mysql.sql.bound_tree.calls import PythonCall
 from aurora_mysql.sql.bound_tree.expressions import describe_supplied
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.bound_tree.queries import Select
-from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
+from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadOnlyPlan, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import is_aggregate
 from aurora_mysql.sql.lower.rows.branch_reads import list_text_reads
@@ -52,7 +52,7 @@ _Rows = Sequence[Sequence[Value]]
 
 
 @dataclass
-class StatefulPlan:
+class StatefulPlan(ReadOnlyPlan):
     """Runs `program` over the rows of `source`. See :class:`Plan`.
 
     Attributes:
@@ -72,9 +72,6 @@ class StatefulPlan:
     into: list[str] = field(default_factory=list)
     cacheable: bool = False
     feeds_insert: bool = False
-    writes: bool = False
-    is_ddl: bool = False
-    needs_transaction: bool = True
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None and self.columns is not None

@@ -58,11 +58,9 @@ def read_only_of(services: InstanceServices, ctx: SessionContext) -> bool:
 def reads_lock(services: InstanceServices, ctx: SessionContext) -> bool:
     """Return True if ordinary SELECTs take shared locks, as they do at SERIALIZABLE. An autocommit SELECT is
     serializable without them, and readers never lock."""
-    if not services.engine.is_writer:
-        return False
     if ctx.transaction is not None:
-        return ctx.transaction.isolation == "SERIALIZABLE"
-    return not ctx.autocommit and isolation_of(services, ctx) == "SERIALIZABLE"
+        return ctx.transaction.isolation == "SERIALIZABLE" and services.engine.is_writer
+    return not ctx.autocommit and services.engine.is_writer and isolation_of(services, ctx) == "SERIALIZABLE"
 
 
 def begin(

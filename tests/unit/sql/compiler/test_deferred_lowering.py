@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from aurora_mysql.sql.bind.statement import StatementBinder
-from aurora_mysql.sql.caches.object_sizes import detach_and_measure
-from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
+from aurora_mysql.sql.caches.object_sizes import measure
+from aurora_mysql.sql.compiler.compiled_query import DeferredQuery
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.run.row_query import RowQuery
 from tests.support.schema_session import SchemaSession, with_session
@@ -122,7 +122,7 @@ def test_estimated_size_is_near_measured_size(tmp_path: Path, monkeypatch: pytes
             deferred.clear()
             await execute(world, sql)
             for one in deferred:
-                ratio = one.size_bytes / detach_and_measure(one, (), world.services)
+                ratio = one.size_bytes / measure(one, world.services, pinned=())
                 assert 0.7 < ratio < 2, sql
 
     run(tmp_path, work)

@@ -10,7 +10,7 @@ from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.sql.caches.cache_budget import CacheBudget
 from aurora_mysql.sql.caches.text_cache import KnownStatements
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
-from aurora_mysql.sql.native import native_caches
+from aurora_mysql.sql.native.native_statements import NativeCaches
 
 
 def test_caches_of_older_catalog_version_are_dropped() -> None:
@@ -21,7 +21,7 @@ def test_caches_of_older_catalog_version_are_dropped() -> None:
     def session(database: str) -> Any:
         return SimpleNamespace(database=database, user=SimpleNamespace(user="u", host="%"), roles=())
 
-    caches = native_caches.NativeCaches(services, planning, KnownStatements(planning.memory))
+    caches = NativeCaches(services, planning, KnownStatements(planning.memory))
     results: Any = "text"
     first = caches.find(session("a"), results, reads_lock=False)
     assert (

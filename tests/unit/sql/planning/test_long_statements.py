@@ -18,7 +18,6 @@ from aurora_mysql.sql.parse import bound_values, parser
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.tokens import lexer, scanner, statement
 from aurora_mysql.sql.parse.tokens.statement import split
-from aurora_mysql.sql.planning import prepared_plans
 from aurora_mysql.sql.planning import statement_plans as planning
 from tests.support.fast_path_session import Session, in_session
 from tests.support.local_server import in_duckdb
@@ -76,7 +75,6 @@ def test_large_parameters_are_bound_off_the_event_loop(tmp_path: Path, monkeypat
         return bound_values.bind(*args)
 
     monkeypatch.setattr(planning, "bind", bind)
-    monkeypatch.setattr(prepared_plans, "bind", bind)
 
     async def work(schema: SchemaSession) -> None:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})

@@ -12,13 +12,9 @@ from functools import partial
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.access.privileges import SELECT_S3_ROLE
-from aurora_mysql.sql.bind.hex_literals import restore_hex_literals
-from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadOnlyPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.fingerprint import parameterize
-from aurora_mysql.sql.parse.folded_names import fold_names
-from aurora_mysql.sql.parse.parser import parse_fingerprint
-from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
@@ -31,7 +27,7 @@ from aurora_mysql.sql.statements.dml.files.delimited import (
 )
 from aurora_mysql.sql.statements.dml.files.s3.export import export_to_s3, parse_target
 from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_output_file
-from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.planner import parse_shape, plan_select
 
 #: Checking one token costs as much as searching this many characters of SQL text.
 _CHARS_PER_TOKEN = 50
@@ -77,11 +73,7 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
     query = f"{text[:start]} {cursor.rest()}"
     inner = split(query, backslash=backslash)[0]
     shape = parameterize(inner)
-    tree, _ = parse_fingerprint(shape, inner.text)
-    fold_names(tree, plan_ctx.catalog)
-    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
-    plan_ctx.params = shape.params
-    restore_hex_literals(tree, shape.hex_params, plan_ctx)
+    tree = parse_shape(shape, inner.text, plan_ctx)
     plan_ctx.require(SELECT_S3_ROLE if s3_target else "FILE")
     if s3_target:
         export = partial(export_to_s3, s3_target, plan_ctx.services.buckets)
@@ -91,16 +83,13 @@ def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
 
 
 @dataclass
-class ExportPlan:
+class ExportPlan(ReadOnlyPlan):
     """The `Plan` of an export. `export` checks its destination, runs the query, and writes the rows."""
 
     query: Plan
     params: Sequence[Value]
     export: Callable[[SessionContext, _RunQuery], Awaitable[Ok]]
     columns: list[ResultColumn] | None = None
-    writes = False
-    is_ddl = False
-    needs_transaction = True
     cacheable = False
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:

@@ -23,7 +23,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
-from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.plan import PlanContext, ReadOnlyPlan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
@@ -59,7 +59,7 @@ _COLUMNS: list[tuple[str, ColumnType]] = [
 
 
 @dataclass
-class ExplainPlan:
+class ExplainPlan(ReadOnlyPlan):
     """The plan of an EXPLAIN. `query` is the statement's query, if any. For a write, `title` is the top line of the
     tree, and `mark_write` changes the query's steps."""
 
@@ -74,9 +74,6 @@ class ExplainPlan:
     #: The user variable that receives the document instead of the client.
     variable: str | None = None
     columns: list[ResultColumn] | None = None
-    writes: bool = False
-    is_ddl: bool = False
-    needs_transaction: bool = True
     cacheable: bool = False
 
     def __post_init__(self) -> None:

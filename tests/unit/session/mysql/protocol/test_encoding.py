@@ -14,7 +14,8 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.session.mysql.protocol import binary_encoding, charsets
 from aurora_mysql.session.mysql.protocol import constants as c
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
-from aurora_mysql.session.mysql.protocol.wire import Reader, frames, lenenc_bytes
+from aurora_mysql.session.mysql.protocol.text_encoding import encode_names
+from aurora_mysql.session.mysql.protocol.wire import Reader, frame_all, frames, lenenc_bytes
 from aurora_mysql.sql.result import ResultColumn
 from tests.support.result_encoding import UTF8, column_encoder
 
@@ -189,3 +190,11 @@ def test_long_statements_are_decoded_in_chunks(monkeypatch: pytest.MonkeyPatch) 
     for text in (b"", b"SELECT 1", "SELECT 'é\0ü'".encode(), b"\xff\xfe '\xc3"):
         for end in (b"", b"\0", b"\0\0\0\0"):
             assert charsets.decode_long(b"\x03" + text + end, "utf-8", 1) == text.decode("utf-8", "surrogateescape")
+
+
+def test_long_and_unencodable_names_keep_their_length_prefixes() -> None:
+    assert encode_names(["a", "", "\u4e2d", "b" * 251], "latin-1") == b"\1a\0\1?\xfc\xfb\0" + b"b" * 251
+
+
+def test_the_numbers_of_consecutive_frames_wrap_around() -> None:
+    assert frame_all([b"a", b"bc"], 255) == b"\1\0\0\xffa\2\0\0\0bc"
