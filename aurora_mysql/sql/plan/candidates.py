@@ -30,12 +30,10 @@ def list_candidates(
 ) -> list[BlockPlan]:
     """Return plans that all begin with the same one-row loops. The first is the one that the rules prefer.
 
-    `rate_stop` is None for a block that reads all its rows.
+    The reference plan `has_choices`. `rate_stop` is None for a block that reads all its rows.
     """
     reference = planner.plan(select)
     start = reference.count_one_row_loops()
-    if start == len(reference.loops.loops):
-        return [reference]
     orders = [one for one in planner.list_join_orders(select) if _count_scans(one) <= _count_scans(reference)]
     groups = [_list_variants(plan, start, rate_stop, is_covering) for plan in (reference, *orders)]
     candidates = [group[at] for at in range(_MAX_CANDIDATES) for group in groups if at < len(group)]

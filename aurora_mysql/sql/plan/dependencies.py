@@ -9,7 +9,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, ColumnRef, Exp
 from aurora_mysql.sql.bound_tree.groups import Block, BlockValue, GroupKey, OrderTerm
 from aurora_mysql.sql.bound_tree.index_searches import BoundMatch
 from aurora_mysql.sql.bound_tree.operators import RepeatedCall
-from aurora_mysql.sql.bound_tree.predicates import BinaryTest
+from aurora_mysql.sql.bound_tree.predicates import BinaryTest, Connective, InList, Not
 from aurora_mysql.sql.bound_tree.queries import Recursion, RepeatedQuery, Select, SetOperation
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
@@ -35,6 +35,8 @@ Merged = Mapping[Source, Select]
 _NONE: Inputs = frozenset()
 #: These functions are declared volatile, but have one value within an execution.
 _STEADY_FUNCTIONS = ("sysdate", "benchmark")
+#: These nodes depend on nothing but their arguments.
+_CONDITIONS = BinaryTest, Connective, InList, Not
 _DUCKDB_NODES = frozenset((Unsupported, RepeatedCall))
 
 
@@ -64,7 +66,7 @@ class Dependencies:
         elif node.keeps_value:
             inputs = self.find(node.args[0])
         else:
-            inputs = self.find_all(node.args) if isinstance(node, BinaryTest) else self._of_operation(node)
+            inputs = self.find_all(node.args) if isinstance(node, _CONDITIONS) else self._of_operation(node)
         if isinstance(node, Expr) and node.branch_scale is not None and node.branch_scale.text is not None:
             inputs |= self.find(node.branch_scale.text)  # A conversion to a string reads this column instead.
         self._known[node] = inputs

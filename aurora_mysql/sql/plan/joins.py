@@ -29,7 +29,8 @@ from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, SuppliedSource, TableSource, list_sources
 from aurora_mysql.sql.bound_tree.subqueries import InQuery, Scalar, Subquery
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
-from aurora_mysql.sql.plan.merging import Flattener, Nest, push_conditions
+from aurora_mysql.sql.plan.merging import Flattener, Nest
+from aurora_mysql.sql.plan.pushdown import push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
 from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, list_searches_with, weigh_search
 from aurora_mysql.sql.type_rules import types
@@ -91,7 +92,7 @@ class Loops:
             if isinstance(loop.source, SuppliedSource):
                 found += loop.source.arguments
             for search in loop.searches:
-                found += search.list_values()
+                found += search.values
         return found
 
 

@@ -34,12 +34,6 @@ def list_tests(condition: InList | RepeatedOr) -> Sequence[Expr]:
     return [Comparison(condition.type, (subject, one), operator="=", collation=condition.collation) for one in items]
 
 
-def find_repeated_keys(condition: Expr) -> RepeatedKeys | None:
-    if isinstance(condition, InList | RepeatedOr) and condition.repetition is not None:
-        return match_keys(list_tests(condition), condition.repetition)
-    return None
-
-
 def match_keys(tests: Sequence[Expr], repetition: Repetition) -> RepeatedKeys | None:
     """Return the keys if the conditions of all forms are the same equalities, apart from their constants."""
     parts = match_parts(tests)

@@ -28,7 +28,7 @@ from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
-from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, find_repeated_keys
+from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, list_tests, match_keys
 from aurora_mysql.sql.type_rules import types
 
 #: A condition with more alternatives is only tested, not searched for.
@@ -96,7 +96,7 @@ def exclude_contradictions(table: Table, restrictions: Alternative) -> Alternati
     """
     single = [one for one in restrictions if len(one.values) == 1 and one.role in ("equal", "low", "high")]
     if len({one.position for one in single}) == len(single):
-        return restrictions
+        return restrictions  # no column has two restrictions
 
     def guard(equality: Restriction) -> Restriction:
         (value,), collation = equality.values, table.columns[equality.position].type.collation
@@ -209,7 +209,7 @@ class RestrictionFinder:
                     found += self._apply(template, operand, expr.collation)
             return found
         if isinstance(expr, InList | RepeatedOr) and expr.repetition is not None:
-            return self._restrict_repeated(expr, condition)
+            return self._restrict_repeated(expr, match_keys(list_tests(expr), expr.repetition), condition)
         if isinstance(expr, InList):
             template = Restriction(0, "equal", tuple(expr.args[1:]), list_index=expr.list_index, condition=condition)
             return self._apply(template, expr.args[0], expr.collation)
@@ -220,9 +220,9 @@ class RestrictionFinder:
             return self._apply(Restriction(0, "prefix", (_make_prefix(expr),)), expr.args[0], expr.collation)
         return self._list_lookups(expr)
 
-    def _restrict_repeated(self, expr: InList | RepeatedOr, condition: Expr) -> Iterator[Restriction]:
+    def _restrict_repeated(self, expr: Expr, keys: RepeatedKeys | None, condition: Expr) -> Iterator[Restriction]:
         found: list[Restriction] = []
-        if (keys := find_repeated_keys(expr)) is not None:
+        if keys is not None:
             for number, part in enumerate(keys.parts):
                 whole = condition if len(keys.parts) == 1 else None
                 template = Restriction(0, "equal", part.values, condition=whole, repeated=(keys, number))

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import filterfalse, islice, product
 from operator import attrgetter
 from typing import Literal
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import TableSource
@@ -29,17 +29,15 @@ _get_position = attrgetter("position")
 _get_query = attrgetter("query")
 
 
-@dataclass
 class Range:
-    """Gives the first columns of an index, and limits the next one."""
+    """Gives the first columns of an index, and `limits` the next one."""
 
-    prefix: tuple[Restriction, ...] = ()
-    low: Restriction | None = None
-    high: Restriction | None = None
-    starts_with: Restriction | None = None
-
-    def __post_init__(self) -> None:
-        self.restrictions = [*self.prefix, *filter(None, (self.low, self.high, self.starts_with))]
+    def __init__(self, prefix: tuple[Restriction, ...], limits: Mapping[Role, Restriction]) -> None:
+        self.prefix = prefix
+        self.low = limits.get("low")
+        self.high = limits.get("high")
+        self.starts_with = limits.get("prefix")
+        self.restrictions = [*prefix, *filter(None, (self.low, self.high, self.starts_with))]
         self.roles: list[Role] = []
         #: The columns in which all rows are equal.
         self.fixed: set[int] = set()
@@ -50,7 +48,7 @@ class Range:
         self.is_narrow = bool(self.starts_with or (self.low and self.high)) or "equal" in self.roles
 
 
-_WHOLE_INDEX = Range()
+_WHOLE_INDEX = Range((), {})
 
 
 @dataclass(slots=True)
@@ -118,6 +116,10 @@ class Search:
                 self.has_unique_keys &= index.is_unique and one.roles[: index.declared].count("equal") == index.declared
         for scan in self.inverted:
             self.restrictions += scan.terms, *scan.prefix
+        #: What the search evaluates.
+        self.values: list[Expr | Query] = []
+        for restriction in self.restrictions:
+            self.values += restriction.values if restriction.query is None else (restriction.query,)
         self.has_subquery = any(map(_get_query, self.restrictions))
         self.only_range = self.ranges[0] if len(self.ranges) == 1 else None
         self.fixed = self.only_range.fixed if self.only_range else set()
@@ -132,13 +134,6 @@ class Search:
             math.prod([math.inf if one.repeated else len(one.values) or math.inf for one in each.prefix])
             for each in self.ranges
         )
-
-    def list_values(self) -> list[Expr | Query]:
-        """Return what the search evaluates."""
-        values: list[Expr | Query] = []
-        for one in self.restrictions:
-            values += one.values if one.query is None else (one.query,)
-        return values
 
     def list_order(self) -> list[tuple[int, bool]]:
         """Return the order in which InnoDB would read the rows."""
@@ -215,7 +210,9 @@ def choose_search(
             searches.append(search)
     if not any(map(attrgetter("is_narrow"), searches)):
         searches.append(make_scan(table, known.ordered[0]))
-    further, demanded = _list_further(source, mergeable, common, alternatives, wanted_order), list[Search]()
+    has_further = alternatives or any(map(_get_query, common))
+    further = _list_further(source, mergeable, common, alternatives, wanted_order) if has_further else ()
+    demanded: list[Search] = []
     if "MERGE" in hints.forced:
         demanded = [one for one in (*searches, *further) if len(one.scans) > 1 and one.is_restricted]
     elif sorting in hints.forced and "JOIN" not in hints.forced:
@@ -307,20 +304,24 @@ def weigh_search(search: Search) -> float:
 
 def _weigh_inverted(table: Table, scan: InvertedScan) -> float:
     """Weigh a term a little less than a value of a column. A full-text search reads its words' entries anyway."""
-    return (1.5 if scan.is_full_text else 0.9) + _weigh(table, Range(scan.prefix))
+    return (1.5 if scan.is_full_text else 0.9) + _weigh(table, Range(scan.prefix, {}))
 
 
 def _weigh(table: Table, searched: Range) -> float:
-    """Return more for columns whose values usually select fewer rows. A short string is often a status or a kind."""
     weight = 0.25 * (bool(searched.low) + bool(searched.high)) + 0.5 * bool(searched.starts_with)
     for one in searched.prefix:
-        t = table.columns[one.position].type
-        is_code = t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS
         if one.role == "null_safe" and one.values[0].type.kind == "null":
             weight += 0.2
         else:
-            weight += (0.6 if t.name in _COARSE_TYPES else 0.8 if is_code else 1) - 0.1 * (len(one.values) != 1)
+            weight += _weigh_type(table.columns[one.position].type) - 0.1 * (not one.is_one_value)
     return weight
+
+
+def _weigh_type(t: ColumnType) -> float:
+    """Return more for a type whose values usually select fewer rows. A short string is often a status or a kind."""
+    if t.name in _COARSE_TYPES:
+        return 0.6
+    return 0.8 if t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS else 1
 
 
 def _match(index: TableIndex, restrictions: Alternative) -> Range:
@@ -334,11 +335,11 @@ def _match(index: TableIndex, restrictions: Alternative) -> Range:
             elif one.position == position:
                 limits.setdefault(one.role, one)
         if not equalities:
-            return Range(tuple(prefix), limits.get("low"), limits.get("high"), limits.get("prefix"))
+            return Range(tuple(prefix), limits)
         if len(equalities) > 1:
             equalities.sort(key=lambda one: (not one.is_one_value, one.query is not None))
         prefix.append(equalities[0])
-    return Range(tuple(prefix))
+    return Range(tuple(prefix), {})
 
 
 def _list_unions(

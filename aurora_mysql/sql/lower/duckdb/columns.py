@@ -72,20 +72,18 @@ def convert_item(e: TypedSql, t: SqlType) -> TypedSql:
     return round_to_display_scale(e) if t.display_scale is None else e
 
 
-def describe_common_columns(columns: Sequence[OutputColumn]) -> list[TypedSql]:
-    """Return the columns of a set operation, which carry the DuckDB collations that it compares them in."""
-    return [
-        TypedSql(f"c{number}", c.type, collated=c.type.kind == "string" and is_ci(c.type.collation))
-        for number, c in enumerate(columns, 1)
-    ]
-
-
 def cast_columns(
     query: QuerySql, columns: Sequence[OutputColumn], targets: Sequence[OutputColumn], alias: str, *more_items: str
 ) -> QuerySql:
     """Cast the `columns` of `query`, a branch of a set operation or recursive CTE, to the types of `targets`."""
-    items, results, is_unchanged = [], describe_common_columns(targets), not more_items
-    for e, column, target, result in zip(query.read_columns(alias), columns, targets, results, strict=True):
+    items = []
+    results: list[TypedSql] = []
+    is_unchanged = not more_items
+    for e, column, target in zip(query.read_columns(alias), columns, targets, strict=True):
+        # A column carries the DuckDB collation in which the set operation compares it.
+        ignores_case = target.type.kind == "string" and is_ci(target.type.collation)
+        result = TypedSql(f"c{len(results) + 1}", target.type, collated=ignores_case)
+        results.append(result)
         needs_cast, needs_padding = _needs_cast(e.type, target.type), column.needs_padding(target)
         sql = _cast_column(e, target) if needs_cast else e.sql
         if needs_padding:

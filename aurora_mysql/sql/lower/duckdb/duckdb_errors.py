@@ -12,8 +12,6 @@ from aurora_mysql.errors import ER, ERRORS, MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.lower.duckdb.expression import text_literal
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
-#: Matches error('AURORA:<number>:<argument>'), which generated SQL raises on purpose.
-_EXPLICIT_ERROR = re.compile(r"AURORA:(\d+):([^\n]*)")
 _OVERFLOW = re.compile(
     r"""Overflow|out of range|Could not cast value|Could not convert string ['"]-?[\d.]+['"] to (?:U?INT|DECIMAL)"""
 )
@@ -31,10 +29,6 @@ def map_duckdb_error(error: duckdb.Error) -> MySQLError:
     if (failure := find_file_failure(error)) is not None:
         return mysql_error(ER.GET_ERRNO, errno.EIO, failure[:200])
     text = str(error)
-    explicit = _EXPLICIT_ERROR.search(text)
-    if explicit is not None:
-        values = (explicit[2], "expression") if int(explicit[1]) == ER.DATA_OUT_OF_RANGE else (explicit[2],)
-        return mysql_error(int(explicit[1]), *values[: ERRORS[int(explicit[1])][1].count("%")])
     raised = _RAISED.search(text)
     if raised is not None and int(raised[1]) in ERRORS:
         number = int(raised[1])

@@ -153,7 +153,7 @@ def _format(e: TypedSql) -> str:
             slow = f"my_datetime_text({e.sql}, {e.type.scale})"
             return duckdb_forms.datetime_to_string(e.sql, e.type.scale, zero=bool(e.type.zero), slow=slow)
         case "date" if e.type.zero:
-            return zero_dates.text(e.sql, "date")
+            return zero_dates.date_text(e.sql)
         case "time":
             return f"my_time_text({e.sql}, {e.type.scale})"
         case "binary":

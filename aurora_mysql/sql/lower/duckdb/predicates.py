@@ -1,25 +1,48 @@
-"""Lowers the logical operators, IS and IN."""
+"""Lowers the logical operators, IS, IN and LIKE."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
-from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.bound_tree.predicates import And, Connective, InList, Not, Or, TruthTest
-from aurora_mysql.sql.lower.duckdb import long_conditions
+from aurora_mysql.errors import ER, mysql_error
+from aurora_mysql.sql.bound_tree.conversions import make_searched
+from aurora_mysql.sql.bound_tree.expressions import Expr, Let
+from aurora_mysql.sql.bound_tree.predicates import And, BoundLike, Connective, InList, Not, Or, PrefixMatch, TruthTest
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql
 from aurora_mysql.sql.lower.duckdb.conversions import convert_literal
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, as_number, zero_literal
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
+from aurora_mysql.sql.lower.duckdb.expression import (
+    TypedSql,
+    as_blob,
+    as_boolean,
+    as_number,
+    as_string,
+    evaluate_once,
+    text_literal,
+    zero_literal,
+)
+from aurora_mysql.sql.lower.duckdb.facts import may_warn, replace_warnings
 from aurora_mysql.sql.lower.duckdb.lowering import CONNECTIVES, Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.operators import compare
 from aurora_mysql.sql.lower.duckdb.repetitions import lower_repeated_test
-from aurora_mysql.sql.lower.duckdb.short_circuit import guard_warnings
-from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
-from aurora_mysql.sql.type_rules.comparisons import can_fold, is_integer_list, is_literal_for
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, is_binary_operation, is_ci
+from aurora_mysql.sql.type_rules.comparisons import (
+    adopt_character_set,
+    can_fold,
+    has_plain_like,
+    is_integer_list,
+    is_literal_for,
+)
+
+#: From this many operands on, the optimizer dominates the run time.
+_OPERAND_THRESHOLD = 50
+#: The most operands that one guard repeats.
+_MAX_GUARDS = 8
 
 
 @lowers(And, Or)
@@ -31,7 +54,81 @@ def _lower_connective(lowering: Lowering, node: Connective) -> str:
     if node.operation not in CONNECTIVES:
         return f"({f' {keyword} '.join(map(lowering.lower_condition, node.args))})"
     parts = [TypedSql(as_boolean(e), node.type, facts=e.facts) for e in lowering.lower_args(node)]
-    return long_conditions.combine(node, guard_warnings(keyword, parts, joining=node.is_in_join))
+    return _join_conditions(node, _guard_warnings(keyword, parts, joining=node.is_in_join))
+
+
+def _join_conditions(node: Connective, parts: Sequence[TypedSql]) -> str:
+    """Join `parts`, which are the conditions for the arguments of `node`, so that DuckDB plans them in linear time.
+
+    DuckDB's optimizer compares all pairs of AND operands during filter pushdown, and searches OR operands for common
+    factors. It doesn't look inside function calls, so ``a AND b AND ...`` becomes ``coalesce((a AND b ...), NULL)``.
+    Operands that reference several tables stay visible, because they may be join conditions.
+    """
+    if len(parts) < _OPERAND_THRESHOLD:
+        operands = [part.sql for part in parts]
+    elif node.operation == "or":
+        operands = [
+            _hide_from_optimizer(part.sql) if _is_local(part) and _may_have_factors(arg) else part.sql
+            for arg, part in zip(node.args, parts, strict=True)
+        ]
+    else:
+        operands = [part.sql for part in parts if not _is_local(part)]
+        by_table: dict[frozenset[int], list[str]] = {}
+        for part in filter(_is_local, parts):
+            by_table.setdefault(part.facts.tables, []).append(part.sql)
+        for group in by_table.values():
+            operands += group if len(group) < _OPERAND_THRESHOLD else [_hide_from_optimizer(" AND ".join(group))]
+    return f"({f' {node.operation.upper()} '.join(operands)})"
+
+
+def _is_local(part: TypedSql) -> bool:
+    return len(part.facts.tables) < 2 and not part.facts.has_subquery
+
+
+def _may_have_factors(e: Expr) -> bool:
+    """Return True for a condition that may be written with AND."""
+    return isinstance(e, Connective | Let) or e.operation in ("not", "like")
+
+
+def _hide_from_optimizer(condition: str) -> str:
+    return f"coalesce(({condition}), NULL)"
+
+
+def _guard_warnings(op: str, parts: Sequence[TypedSql], *, joining: bool) -> list[TypedSql]:
+    """Return the operands of an AND or OR with warnings suppressed for rows that other operands decide.
+
+    DuckDB evaluates operands in any order. That doesn't change the result, but it changes the warnings, and in strict
+    mode a warning fails a write: ``DELETE ... WHERE k = 'timeout' AND v < 5`` must not fail on a non-numeric `v` in a
+    row with another `k`. So a UDF that may warn gets ``CASE WHEN k = 'timeout' THEN <diagnostics> ELSE 0 END``.
+
+    In an AND, all operands that can't warn act as guards, because MySQL tries indexed conditions first. In an OR, only
+    earlier ones do. In a join condition (`joining`), a guard must not add a table to a call, or the hash join is lost.
+    """
+    quiet = [(at, part) for at, part in enumerate(parts) if _can_guard(part)][:_MAX_GUARDS]
+    guarded = []
+    for index, part in enumerate(parts):
+        others = [other for at, other in quiet if op == "AND" or at < index]
+        guarded.append(_add_guards(part, others, op, joining) if others else part)
+    return guarded
+
+
+def _can_guard(part: TypedSql) -> bool:
+    """Return True if `part` may be evaluated twice. A subquery is too expensive, and a row call has side effects."""
+    return not (may_warn(part.sql) or part.facts.has_subquery or part.facts.has_row_call)
+
+
+def _add_guards(part: TypedSql, others: list[TypedSql], op: str, joining: bool) -> TypedSql:
+    use_all = not joining and len(part.facts.tables) <= 1
+
+    def guard(token: str, call_tables: frozenset[int]) -> str:
+        condition = f" {op} ".join(other.sql for other in others if use_all or other.facts.tables <= call_tables)
+        if not condition:
+            return token
+        if op == "OR":
+            return f"CASE WHEN {condition} THEN CAST(0 AS BIGINT) ELSE {token} END"
+        return f"CASE WHEN {condition} THEN {token} ELSE CAST(0 AS BIGINT) END"
+
+    return replace(part, sql=replace_warnings(part.sql, part.facts.tables, guard))
 
 
 @lowers(Not)
@@ -74,3 +171,46 @@ def _fold_operand(builder: Builder, e: TypedSql) -> tuple[str, Callable[[str], s
         return collated_sql(e), partial(collation_key, collation=collation)
     builder.assume(e.one_case)
     return bytewise(e.sql), partial(key_in_case, collation=collation, upper=e.one_case.upper)
+
+
+@lowers(BoundLike, PrefixMatch)
+def _lower_like(lowering: Lowering, node: BoundLike) -> str:
+    """Use DuckDB's native operators for a literal pattern where they give the same result."""
+    e, pattern = map(lowering.lower, adopt_character_set(make_searched(node.args[0]), node.args[1]))
+    escapes = list(map(lowering.lower, node.args[2:]))
+    error = error_expression(mysql_error(ER.WRONG_ARGUMENTS, "ESCAPE"))
+    checked = f"CASE WHEN length({{0}}) > 1 THEN {error} ELSE COALESCE({{0}}, chr(92)) END"
+    escape = evaluate_once(as_string(escapes[0]), checked.format) if node.escape is None else text_literal(node.escape)
+    if is_binary_operation([e, pattern]):
+        sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {escape})"
+    elif (plain := node.plain_pattern) is None or not has_plain_like(e, node.match_collation):
+        sql = f"my_like_in({as_string(e)}, {as_string(pattern)}, {escape}, '{node.match_collation}')"
+    elif is_ci(node.match_collation):
+        lowering.builder.assume(e.one_case)
+        return _match_ignoring_case(e, plain, negated=node.is_negated)
+    elif e.collated:
+        sql = f"my_like({e.sql}, {pattern.sql}, {escape}, TRUE)"
+    else:
+        sql = f"(encode({e.sql}) = encode({e.sql}) AND CAST({e.sql} AS VARCHAR) LIKE {text_literal(plain)})"
+    return f"(NOT {sql})" if node.is_negated else sql
+
+
+def _match_ignoring_case(e: TypedSql, pattern: str, *, negated: bool) -> str:
+    """Lower ``e [NOT] LIKE pattern``, ignoring case and accents. ASCII strings take a fast path.
+
+    The column's collation is removed because DuckDB would fold both sides again. DuckDB estimates that NOT LIKE matches
+    most rows but that any other negation matches few, so NOT LIKE is kept as such for the sake of the join order.
+    """
+    subject, case = e.sql, e.one_case
+    if case is not None:
+        same_case = text_literal(key_in_case(pattern, CONNECTION_COLLATION, upper=case.upper))
+        return f"({bytewise(subject)} {'NOT ' * negated}LIKE {same_case})"
+    raw, folded = bytewise(subject), text_literal(collation_key(pattern, CONNECTION_COLLATION))
+    any_case = f"strip_accents(lower({raw}))"
+    any_text = f"{any_case} {'NOT ' * negated}LIKE {folded}"
+    if e.origin is None:  # only a column is cheap to repeat
+        return f"({any_text})"
+    is_ascii = f"strlen({subject}) = length({subject})"
+    if negated:
+        return f"(CASE WHEN {is_ascii} THEN lower({raw}) ELSE {any_case} END NOT LIKE {folded})"
+    return f"CASE WHEN {is_ascii} THEN {raw} ILIKE {folded} ELSE {any_text} END"

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from aurora_mysql.errors import ER
+from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.analysis import has_subquery
 from aurora_mysql.sql.bound_tree.predicates import BinaryTest
 from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, RowItem, Scalar
 from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
 from aurora_mysql.sql.lower.duckdb.duckdb_forms import is_long
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, with_sql
 from aurora_mysql.sql.lower.duckdb.facts import WARN
@@ -36,7 +37,8 @@ def _lower_scalar(lowering: Lowering, node: Scalar) -> TypedSql:
     if node.is_conditional and _may_have_several_rows(node.written_query):
         # DuckDB runs a subquery for every row, so only the use of its value may fail.
         found = f"(SELECT {{n: count(*), v: first(c1)}} FROM {rows})"
-        checked = f"CASE WHEN found_['n'] > 1 THEN error('AURORA:{ER.SUBQUERY_NO_1_ROW}:') ELSE found_['v'] END"
+        error = error_expression(mysql_error(ER.SUBQUERY_NO_1_ROW))
+        checked = f"CASE WHEN found_['n'] > 1 THEN {error} ELSE found_['v'] END"
         return TypedSql(f"list_transform([{found}], lambda found_: {checked})[1]", t)
     return TypedSql(f"({query.sql})", t, collated=query.columns[0].collated)
 

@@ -10,7 +10,7 @@ from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Fram
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.aggregates import write_aggregate
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
-from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, make_sort_term, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_integer, as_number, as_string
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import BlockSql
@@ -22,7 +22,6 @@ _BY_POSITION, _BY_FRAME_POSITION = ("row_number", "ntile", "lag", "lead"), ("fir
 _BY_RANK = ("rank", "dense_rank", "percent_rank", "cume_dist")
 #: A frame with a longer distance has the same rows, and DuckDB may fail on it.
 _MAX_DAYS = MAX_YEARS * 365
-_DAY_US = 86_400_000_000
 
 
 @lowers(BoundWindow, shares_operands=False)
@@ -87,12 +86,7 @@ def _lower_key(lowering: Lowering, node: Expr, block: BlockSql) -> TypedSql:
 
 
 def _make_term(e: TypedSql, descends: bool = False) -> SortTerm:
-    return SortTerm(_sort_key(e), descends, is_interval=e.type.kind == "time")
-
-
-def _sort_key(e: TypedSql) -> str:
-    """Return the sort key of a value. DuckDB refuses a bare NULL in ORDER BY."""
-    return as_number(e).sql if e.type.kind == "null" else sort_key(e)
+    return make_sort_term(as_number(e) if e.type.kind == "null" else e, descends)  # DuckDB refuses a bare NULL
 
 
 def _range_key(e: TypedSql) -> str:
@@ -101,7 +95,7 @@ def _range_key(e: TypedSql) -> str:
         return f"CAST({as_string(e)} AS DECIMAL({types.MAX_DIGITS},{e.type.scale}))"
     if e.type.zero == 2:
         return zero_dates.null_if_zero(e.sql, e.type.kind)
-    return as_number(e).sql if e.type.kind == "bool" else _sort_key(e)
+    return as_number(e).sql if e.type.kind in ("bool", "null") else sort_key(e)
 
 
 def _write_edge(frame: Frame, edge: FrameEdge, ordered: list[TypedSql]) -> str:
@@ -109,7 +103,10 @@ def _write_edge(frame: Frame, edge: FrameEdge, ordered: list[TypedSql]) -> str:
     if distance is None:
         return "CURRENT ROW" if side == "CURRENT" else f"UNBOUNDED {side}"
     if edge.unit:
-        months, microseconds = min(edge.interval[0], 12 * MAX_YEARS), min(edge.interval[1], _MAX_DAYS * _DAY_US)
+        months, microseconds = (
+            min(edge.interval[0], 12 * MAX_YEARS),
+            min(edge.interval[1], _MAX_DAYS * zero_dates.DAY_US),
+        )
         return f"(to_months({months}) + to_microseconds({microseconds})) {side}"
     if frame.kind == "ROWS":
         return f"{distance if Decimal(distance) < MAX_FRAME_ROWS else MAX_FRAME_ROWS} {side}"

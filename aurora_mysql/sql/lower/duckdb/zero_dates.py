@@ -9,7 +9,7 @@ from __future__ import annotations
 from aurora_mysql.catalog.values.zero_date import IRREGULAR_BASE_DAY, YEAR_ZERO
 from aurora_mysql.sql.type_rules.types import TypeKind
 
-_DAY_US = 86_400_000_000
+DAY_US = 86_400_000_000
 #: The range of real dates, by kind. Zero dates are encoded outside it.
 _RANGES = {
     "date": ("DATE '0001-01-01'", "DATE '9999-12-31'"),
@@ -50,17 +50,15 @@ def number(x: str, kind: TypeKind) -> str:
     )
 
 
-def text(x: str, kind: TypeKind) -> str:
-    """Convert to the string YYYY-MM-DD."""
-    year, month, day = (part(x, kind, name) for name in ("year", "month", "day"))
-    return (
-        f"CASE WHEN {is_real_date(x, kind)} THEN CAST({x if kind == 'date' else f'CAST({x} AS DATE)'} AS VARCHAR) "
-        f"ELSE printf('%04d-%02d-%02d', {year}, {month}, {day}) END"
-    )
+def date_text(x: str) -> str:
+    """Convert a DATE to the string YYYY-MM-DD."""
+    year, month, day = (part(x, "date", name) for name in ("year", "month", "day"))
+    zero = f"printf('%04d-%02d-%02d', {year}, {month}, {day})"
+    return f"CASE WHEN {is_real_date(x, 'date')} THEN CAST({x} AS VARCHAR) ELSE {zero} END"
 
 
 def sort_key(x: str, kind: TypeKind) -> str:
     """Return a BIGINT that sorts as MySQL sorts the dates, comparable across both kinds."""
     time_us = "0" if kind == "date" else f"(epoch_us({x}) - epoch_us(date_trunc('day', {x})))"
     packed = f"((year({x}) * 13 + month({x})) * 32 + day({x}))"
-    return f"(CASE WHEN {is_real_date(x, kind)} THEN {packed} ELSE {_packed_date(x, kind)} END * {_DAY_US} + {time_us})"
+    return f"(CASE WHEN {is_real_date(x, kind)} THEN {packed} ELSE {_packed_date(x, kind)} END * {DAY_US} + {time_us})"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import zoneinfo
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
@@ -43,8 +42,6 @@ RESULT = BufferId(0)
 #: Code names its tables by placeholders, so that the core can share it between databases. No table has such an id.
 _FIRST_PLACEHOLDER = 1 << 62
 _ENCODER = json.JSONEncoder(check_circular=False)
-#: This can't match inside a JSON string, where quotes are escaped.
-_TABLE_ID = re.compile(r'"table": (\d+)')
 
 
 @dataclass(slots=True)
@@ -70,6 +67,8 @@ class Assembler:
         self._body: list[Instruction | Label] = []
         self._prologue: list[Instruction | Label] = [Label(0)]
         self._code = self._body
+        #: Adds an instruction. This is the most frequent step, so only `compute` and `finish` check the limit.
+        self.emit: Callable[[Instruction], None] = self._code.append
         self.make_label: Callable[[], Label] = partial(next, map(Label, count(1)))
         self.make_cursor: Callable[[], CursorId] = partial(next, map(CursorId, count()))
         self._buffers = map(BufferId, count(RESULT + 1))
@@ -84,11 +83,6 @@ class Assembler:
         self.needs_python = self.is_locking = False
         self.found_rows: Register | None = None
 
-    def emit(self, instruction: Instruction) -> None:
-        if len(self._code) > MAX_INSTRUCTIONS:
-            raise NeedsDuckDB
-        self._code.append(instruction)
-
     def compute(
         self,
         build: Callable[Concatenate[Register, _Operands], Instruction],
@@ -96,6 +90,8 @@ class Assembler:
         **named: _Operands.kwargs,
     ) -> Register:
         """Emit an instruction whose result goes to a new register, and return that register."""
+        if len(self._code) > MAX_INSTRUCTIONS:
+            raise NeedsDuckDB
         result = self._register_count
         self._register_count += 1
         self.emit(build(result, *operands, **named))
@@ -132,11 +128,13 @@ class Assembler:
     def in_prologue(self) -> Iterator[None]:
         """Run the block's instructions first. Those of a nested block precede those of the enclosing one."""
         outer, self._code = self._code, []
+        self.emit = self._code.append
         try:
             yield
             self._prologue += self._code
         finally:
             self._code = outer
+            self.emit = outer.append
 
     @property
     def length(self) -> int:
@@ -212,7 +210,11 @@ class Assembler:
         for table_id in avoided - scanned:
             self._scanned_instead[table_id] = tuple(self._tables[one].table for one in scanned)
 
-    def finish(self) -> RowProgram:
+    def finish(
+        self, text_results: frozenset[int] = frozenset(), *, is_repeatable: bool = False, is_dump: bool = False
+    ) -> RowProgram:
+        if len(self._body) > MAX_INSTRUCTIONS:
+            raise NeedsDuckDB
         emitted: list[Instruction] = []
         labels = [0] * self.make_label()
         for item in self._prologue + self._body:
@@ -233,9 +235,10 @@ class Assembler:
             "is_locking": self.is_locking,
             "found_rows": self.found_rows,
         }
-        text = _TABLE_ID.sub(
-            lambda found: f'"table": {placeholders.get(int(found[1]), found[1])}', _ENCODER.encode(code)
-        )
+        text = _ENCODER.encode(code)
+        for table_id, placeholder in placeholders.items():
+            # This can't match inside a JSON string, where quotes are escaped.
+            text = text.replace(f'"table": {table_id},', f'"table": {placeholder},')
         try:
             native = _native.Program(
                 text,
@@ -260,7 +263,17 @@ class Assembler:
                 has_effects |= call.runs_query and (call.stored is None or not call.stored.is_pure)
         tables = tuple(uses.values())
         calls = tuple(self._calls)
-        return RowProgram(native, tables, calls, self.needs_python, functions=tuple(functions), has_effects=has_effects)
+        return RowProgram(
+            native,
+            tables,
+            calls,
+            self.needs_python,
+            text_results,
+            is_repeatable,
+            is_dump,
+            tuple(functions),
+            has_effects,
+        )
 
 
 def describe_zone(zone: tzinfo) -> bytes | int:

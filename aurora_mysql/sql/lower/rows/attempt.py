@@ -60,6 +60,18 @@ class Attempt:
     Without `has_own_clock`, the program asks for the statement's time, which it shares with other executions.
     """
 
+    __slots__ = (
+        "_first_table",
+        "_links",
+        "_program",
+        "_views",
+        "declined",
+        "execution",
+        "found",
+        "has_packets",
+        "reason",
+        "run",
+    )
     found: Found
 
     def __init__(

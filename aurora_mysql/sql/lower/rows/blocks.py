@@ -106,7 +106,7 @@ class BlockCompiler:
         compiler, select = self._compiler, self._select
         if compiler.locks is None and (plan := plan_runs(select, reference, compiler.planner.dependencies)):
             return [plan]
-        if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source in reference.roots):
+        if not reference.has_choices() or SuppliedSource in map(type, reference.roots):
             return [reference]
         find_inputs = partial(compiler.planner.dependencies.find_all, merged=compiler.merged)
         if VOLATILE in find_inputs(reference.loops.list_expressions()) or compiler.planner.dependencies.run_once:
@@ -266,7 +266,7 @@ class BlockCompiler:
 
         def test() -> None:
             self._remember([term.value for term in self._select.distinct])
-            keys = self._compiler.compile_all(term.key for term in self._select.distinct)
+            keys = self._compiler.compile_all([term.key for term in self._select.distinct])
             with code.skippable() as end:
                 code.emit(instructions.jump_if("True", code.compute(instructions.count_key, seen, keys, 1), end))
                 body()

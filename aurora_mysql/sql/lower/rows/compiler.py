@@ -94,7 +94,10 @@ class ExpressionCompiler:
         self._emit_subquery(self, query, consume, wanted)
 
     def append_rows(self, query: Query, buffer: BufferId) -> None:
-        self.emit_query(query, lambda compile_row: self.code.emit(instructions.append(buffer, compile_row())))
+        self.emit_query(query, partial(self.append_row, buffer))
+
+    def append_row(self, buffer: BufferId, compile_row: Callable[[], list[Register]]) -> None:
+        self.code.emit(instructions.append(buffer, compile_row()))
 
     def compile(self, expr: Expr) -> Register:
         """Emit the instructions of an expression, and return the register that then has its value."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 
@@ -30,11 +30,11 @@ from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, TableUse
 from aurora_mysql.sql.lower.rows.single_node import DuckDBCall
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.repeated_keys import KeyPart, match_parts
+from aurora_mysql.sql.type_rules.comparisons import ORDERED
 from aurora_mysql.sql.udf.fulltext import parse_search
 
 #: A longer list of constants is searched through a hash table.
 _MAX_COMPARED_ITEMS = 8
-_ORDERED = ("<", "<=", ">", ">=")
 
 
 def _refuse_search(search: str, _: Run, text: str) -> None:
@@ -127,7 +127,7 @@ def _compute_key(compiler: ExpressionCompiler, text: Register, collation: str | 
 
 
 def _compile_comparison(compiler: ExpressionCompiler, expr: Comparison) -> Register:
-    is_sorted = expr.operator in _ORDERED
+    is_sorted = expr.operator in ORDERED
     left = compiler.compile_key(expr.args[0], expr.collation, is_sorted=is_sorted)
     right = compiler.compile_key(expr.args[1], expr.collation, is_sorted=is_sorted)
     return compiler.code.compute(instructions.compare, expr.operator, left, right)
@@ -143,7 +143,8 @@ def _compile_in_list(compiler: ExpressionCompiler, expr: InList) -> Register:
     # A literal is never NULL, unlike a program's variable, which also expands to a parameter.
     is_hashed = is_hashed and all(isinstance(one, Parameter) for one in items)
     if expr.list_index is None and not is_hashed:
-        tests = (partial(_compare_item, compiler, subject, item, expr.collation) for item in items)
+        values = (compiler.compile_key(item, expr.collation) for item in items)
+        tests = (code.compute(instructions.compare, "=", subject, value) for value in values)
         return _connect(compiler, tests, is_and=False)
     with code.once():
         keys, ignored = code.make_buffer(), code.allocate()
@@ -161,21 +162,12 @@ def _compile_in_list(compiler: ExpressionCompiler, expr: InList) -> Register:
     return result
 
 
-def _compare_item(compiler: ExpressionCompiler, subject: Register, item: Expr, collation: str | None) -> Register:
-    return compiler.code.compute(instructions.compare, "=", subject, compiler.compile_key(item, collation))
-
-
-def _compile_connective(compiler: ExpressionCompiler, expr: Expr) -> Register:
-    conditions = (partial(compiler.compile, operand) for operand in expr.args)
-    return _connect(compiler, conditions, is_and=isinstance(expr, And))
-
-
 def _compile_or(compiler: ExpressionCompiler, expr: Or) -> Register:
     """Compile OR. If many terms compare the same columns with strings, they are sorted once and then searched."""
     is_long = compiler.is_repeated and len(expr.args) > _MAX_COMPARED_ITEMS and not compiler.fallbacks
     parts = match_parts(expr.args) if is_long else None
     if parts is None or not all(_compares_strings(compiler, part) for part in parts):
-        return _compile_connective(compiler, expr)
+        return _connect(compiler, map(compiler.compile, expr.args), is_and=False)
     code = compiler.code
     with code.once():
         keys = code.make_buffer()
@@ -190,12 +182,13 @@ def _compares_strings(compiler: ExpressionCompiler, part: KeyPart) -> bool:
     return has_literals and part.collation is not None and isinstance(compiler.find_origin(part.subject), ColumnRef)
 
 
-def _connect(compiler: ExpressionCompiler, conditions: Iterable[Callable[[], Register]], *, is_and: bool) -> Register:
+def _connect(compiler: ExpressionCompiler, conditions: Iterator[Register], *, is_and: bool) -> Register:
+    """Compile AND or OR. The iterator emits the instructions of each condition when it is advanced."""
     result, opcode = compiler.code.make_variable(int(is_and)), opcodes.Logic.AND if is_and else opcodes.Logic.OR
     decisive: Test = "False" if is_and else "True"
     with compiler.code.skippable() as end:
-        for compile_condition in conditions:
-            compiler.code.emit(instructions.call(result, opcode, [result, compile_condition()], None))
+        for condition in conditions:
+            compiler.code.emit(instructions.call(result, opcode, [result, condition], None))
             compiler.code.emit(instructions.jump_if(decisive, result, end))
     return result
 
@@ -264,7 +257,7 @@ HANDLERS: dict[type, Handler] = {
     Cast: _compile_call,
     Accumulator: _refuse,
     WindowCall: _refuse,
-    And: _compile_connective,
+    And: lambda compiler, expr: _connect(compiler, map(compiler.compile, expr.args), is_and=True),
     Or: _compile_or,
     Random: _compile_random,
     GroupKey: lambda compiler, expr: compiler.columns[expr.block, 2 * expr.number + 1],

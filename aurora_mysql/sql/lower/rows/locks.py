@@ -15,16 +15,14 @@ from aurora_mysql.core.programs import searches as native
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.query_base import Query
-from aurora_mysql.sql.bound_tree.relations import Source
 from aurora_mysql.sql.bound_tree.sources import DerivedSource, TableSource, list_sources
-from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.expansion import RowContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query, make_compiler
 from aurora_mysql.sql.lower.rows.searches import compile_search
 from aurora_mysql.sql.plan.candidates import add_alternatives
 from aurora_mysql.sql.plan.dependencies import Dependencies, list_parts
-from aurora_mysql.sql.plan.joins import AccessPlanner, Loops
+from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.searches import Search
 
@@ -51,7 +49,8 @@ class LockPlan:
         if not isinstance(self.query, Select):
             return None
         query = replace(self.query, items=())
-        if not _list_tables(query).issuperset(self.locks):
+        selects = [node for node in _walk([query], enters_queries=True) if isinstance(node, Select)]
+        if not {source for select in selects for source in list_sources(select.sources)}.issuperset(self.locks):
             query = self.query  # a value has a subquery
         try:
             program = compile_query(query, AccessPlanner(), self.parameter_count, self.context, locks=self.locks)
@@ -79,11 +78,6 @@ class LockPlan:
             opaque = opaque | compiler.failed_queries
 
 
-def _list_tables(query: Query) -> set[Source]:
-    selects = [node for node in _walk([query], enters_queries=True) if isinstance(node, Select)]
-    return {source for select in selects for source in list_sources(select.sources)}
-
-
 @dataclass(frozen=True, slots=True, eq=False)
 class _Read:
     """A search of a table. On the optional side of an outer join, it may also give a row of NULLs."""
@@ -93,7 +87,7 @@ class _Read:
     is_optional: bool
 
     def list_values(self) -> list[Expr | Query]:
-        return [value for search in self.searches for value in search.list_values()]
+        return [value for search in self.searches for value in search.values]
 
 
 class _RangeCompiler:
@@ -107,8 +101,8 @@ class _RangeCompiler:
     """
 
     def __init__(self, plan: LockPlan, opaque: set[Query]) -> None:
-        self.code = Assembler(plan.parameter_count, plan.context.zone)
-        self._compiler = make_compiler(self.code, AccessPlanner(Dependencies(opaque=opaque)), plan.context)
+        self._compiler = make_compiler(plan.parameter_count, AccessPlanner(Dependencies(opaque=opaque)), plan.context)
+        self.code = self._compiler.code
         self._compiler.locks, self._compiler.keeps_order = plan.locks, False
         self.done: set[TableSource] = set()
         self.failed: set[TableSource] = set()
@@ -125,13 +119,14 @@ class _RangeCompiler:
                 self._compiler.merged.update(plan.merged)
                 values = [*plan.loops.list_expressions(), *step.list_later_expressions()]
                 values += [item for select in plan.merged.values() for item in select.list_later_expressions()]
-                filled = {
-                    loop.source.query: loop.query
-                    for _, loop in plan.loops.list_reads()
-                    if isinstance(loop.source, DerivedSource)
-                }
-                queries = [filled.get(query) or query for query in _list_queries(values)]
-                self.emit([*_list_reads(plan.loops, is_optional=False), *queries])
+                reads = []
+                filled = {}
+                for source, loop in plan.loops.list_reads():
+                    if isinstance(source, TableSource):
+                        reads.append(_Read(source, loop.searches, is_optional=loop not in plan.loops.loops))
+                    elif isinstance(source, DerivedSource):
+                        filled[source.query] = loop.query
+                self.emit([*reads, *(filled.get(query) or query for query in _list_queries(values))])
             else:
                 self.emit(_list_queries(list_parts(step)))
 
@@ -192,14 +187,6 @@ class _RangeCompiler:
             self.code.truncate(length)
             self.failed_queries.update(_list_queries(read.list_values()))
             return None
-
-
-def _list_reads(loops: Loops, *, is_optional: bool) -> Iterator[_Read]:
-    for loop in loops.loops:
-        if loop.optional is not None:
-            yield from _list_reads(loop.optional, is_optional=True)
-        elif isinstance(loop.source, TableSource) and loop.search is not None:
-            yield _Read(loop.source, loop.searches, is_optional)
 
 
 def _list_queries(nodes: Iterable[Expr | Query]) -> list[Query]:

@@ -10,7 +10,7 @@ from itertools import repeat
 
 from aurora_mysql.core.programs import instructions
 from aurora_mysql.core.programs import searches as native
-from aurora_mysql.core.programs.operands import BufferId, Label, Register
+from aurora_mysql.core.programs.operands import BufferId, Register
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.predicates import Comparison
 from aurora_mysql.sql.bound_tree.query_base import Query
@@ -73,7 +73,7 @@ class LoopCompiler:
     def emit(self, nest: Loops, body: Body, wanted: Register | None = None) -> None:
         """Emit loops, which the body probably leaves after `wanted` rows."""
         self.fill_derived_tables(nest, only_volatile=True)
-        self._emit_nest(nest, body, wanted)
+        self._compiler.emit_if(nest.filters, partial(self._emit_loops, nest.loops, body, wanted))
 
     def fill_derived_tables(self, nest: Loops, *, only_volatile: bool) -> None:
         """Fill derived tables now. In one with RAND() or the like, every row of the outer loops must find the same."""
@@ -90,11 +90,13 @@ class LoopCompiler:
             for restriction in search.restrictions:
                 for value in () if restriction.repeated else restriction.values:
                     compiler.known[value] = compiler.compile(value)
-        return [compile_search(compiler, source, one, wanted, len(self._registers.get(source, ()))) for one in searches]
+        width = len(self._registers.get(source, ()))
+        return list(map(partial(compile_search, compiler, source, wanted=wanted, width=width), searches))
 
     def _add_reading(self, loop: Loop, search: Search, described: native.Search) -> None:
         planner, merged, (scan,) = self._compiler.planner, self._compiler.merged, described["scans"]
         covering = None
+        # Most searches fail this test, which is much cheaper than the analysis.
         if self._used[loop.source].issubset(search.index.positions):
             covering = find_covering(loop, search, self._evaluated, planner.dependencies, merged)
         can_count = loop in self.counted and list_implied(loop, search, merged).issuperset(loop.filters)
@@ -110,9 +112,6 @@ class LoopCompiler:
         if VOLATILE in inputs and len(source.readers) > 1:
             raise NeedsDuckDB  # each reader would compute its own copy of the CTE
         return not any(owner in self._registers for owner, _ in inputs)
-
-    def _emit_nest(self, nest: Loops, body: Body, wanted: Register | None) -> None:
-        self._compiler.emit_if(nest.filters, partial(self._emit_loops, nest.loops, body, wanted))
 
     def _emit_loops(self, loops: Sequence[Loop], body: Body, wanted: Register | None) -> None:
         if not loops:
@@ -136,7 +135,7 @@ class LoopCompiler:
         def emit_rest() -> None:
             was_repeated = compiler.is_repeated
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
-            end = code.make_label()
+            end = code.make_label()  # cheaper than `skippable`, and every query has this loop
             compiler.jump_unless(filters, end)
             for key in keys:
                 compiler.known.pop(key, None)
@@ -152,7 +151,7 @@ class LoopCompiler:
         elif isinstance(loop.source, CurrentRow):
             emit_rest()
         elif isinstance(loop.source, TableSource) and cursor is not None:
-            known = compiler.known
+            known = compiler.known  # cheaper than `forgetting`
             compiler.known = dict(known)  # the searched values are known only within the searches
             searches = self.compile_searches(loop.source, loop.searches, wanted)
             compiler.known = known
@@ -234,7 +233,7 @@ class LoopCompiler:
         if is_anti and all(loop.search and loop.search.is_restricted for loop in nest.loops):
             wanted = code.add_constant(1)
 
-        def emit_match(end: Label) -> None:
+        def emit_match() -> None:
             code.emit(instructions.copy(has_row, code.add_constant(1)))
             if is_anti:
                 code.emit(instructions.jump(end))
@@ -243,7 +242,7 @@ class LoopCompiler:
             code.emit(instructions.jump_if("True", is_padded, end))
 
         with code.skippable() as end:
-            self._emit_nest(nest, partial(emit_match, end), wanted)
+            self._compiler.emit_if(nest.filters, partial(self._emit_loops, nest.loops, emit_match, wanted))
             code.emit(instructions.jump_if("True", has_row, end))
             registers = [one for source, _ in nest.list_reads() for one in self._registers.get(source, ())]
             code.pad_with_nulls(registers, is_padded, body_start)

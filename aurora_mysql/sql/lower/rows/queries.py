@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 
 from aurora_mysql.core.programs import instructions, opcodes
@@ -33,10 +32,10 @@ _Row = Callable[[], list[Register]]
 
 
 def make_compiler(
-    code: Assembler, planner: AccessPlanner, context: RowContext, fallbacks: Iterable[Expr] = ()
+    parameter_count: int, planner: AccessPlanner, context: RowContext, fallbacks: Iterable[Expr] = ()
 ) -> ExpressionCompiler:
     """Return a compiler that lets DuckDB compute the written nodes `fallbacks` for the values at which they fail."""
-    compiler = ExpressionCompiler(code, planner, context, HANDLERS, _emit_query)
+    compiler = ExpressionCompiler(Assembler(parameter_count, context.zone), planner, context, HANDLERS, _emit_query)
     compiler.fallbacks = {e: e for e in fallbacks if can_compute_alone(e)}
     return compiler
 
@@ -154,20 +153,17 @@ def compile_query(
 ) -> RowProgram:
     """Return the program of a statement's query. Raises NeedsDuckDB."""
     _check_size(context)
-    code = Assembler(parameter_count, context.zone)
-    compiler = make_compiler(code, planner, context, fallbacks)
+    compiler = make_compiler(parameter_count, planner, context, fallbacks)
     compiler.locks = locks
     try:
-        _emit_query(
-            compiler, query, lambda compile_row: code.emit(instructions.append(RESULT, compile_row())), is_top=True
-        )
+        _emit_query(compiler, query, partial(compiler.append_row, RESULT), is_top=True)
     except RecursionError:
         raise NeedsDuckDB from None
     items = query.items if isinstance(query, Select) else ()
     text_results = frozenset([at for at, e in enumerate(items) if e.type.kind == "string"])
     is_repeatable = locks is None and not compiler.is_volatile and _has_total_order(query, planner)
     is_dump = is_repeatable and _is_dump(query, planner)
-    return replace(code.finish(), text_results=text_results, is_repeatable=is_repeatable, is_dump=is_dump)
+    return compiler.code.finish(text_results, is_repeatable=is_repeatable, is_dump=is_dump)
 
 
 def _is_dump(query: Query, planner: AccessPlanner) -> bool:
@@ -199,12 +195,11 @@ def compile_function(
 ) -> RowProgram:
     """Return a program that computes `value` from some literals and columns, in this order. Raises NeedsDuckDB."""
     _check_size(context)
-    code = Assembler(len(literals) + len(columns), context.zone)
-    compiler = make_compiler(code, planner, context, fallbacks)
+    compiler = make_compiler(len(literals) + len(columns), planner, context, fallbacks)
     compiler.parameters = {index: register for register, index in enumerate(literals)}
     compiler.columns = {column: register for register, column in enumerate(columns, len(literals))}
     try:
-        code.emit(instructions.append(RESULT, [compiler.compile(value)]))
+        compiler.code.emit(instructions.append(RESULT, [compiler.compile(value)]))
     except RecursionError:
         raise NeedsDuckDB from None
-    return code.finish()
+    return compiler.code.finish()

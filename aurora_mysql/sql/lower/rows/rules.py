@@ -6,7 +6,15 @@ from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.lower.rows import calls  # noqa: F401
 from aurora_mysql.sql.lower.rows.expansion import RULES, RowContext
 from aurora_mysql.sql.lower.rows.nodes import NoOperationError
-from aurora_mysql.sql.lower.rows.operations import aggregates, branches, casts, operators, predicates, values  # noqa: F401
+from aurora_mysql.sql.lower.rows.operations import (  # noqa: F401
+    aggregates,
+    branches,
+    casts,
+    index_searches,
+    operators,
+    predicates,
+    values,
+)
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower.rows.single_node import can_compute_alone, make_duckdb_call
 

@@ -9,13 +9,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from aurora_mysql.errors import ER, unsupported
+from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bound_tree.analysis import has_random_sequence, has_subquery, is_random, list_conjuncts
 from aurora_mysql.sql.bound_tree.expressions import Expr, get_written
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupKey, OrderTerm
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCast
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.sources import TableSource, list_sources
+from aurora_mysql.sql.lower.duckdb.aggregates import lower_group_by
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     group_key,
@@ -23,8 +24,8 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     make_sort_term,
     needs_group_key,
 )
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
-from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import BlockSql, ColumnSql, QuerySql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
@@ -146,7 +147,7 @@ class _SelectWriter:
         for table in list_sources(self._select.sources):
             if (relation := self._lowering.names.relations[table]).has_level:
                 level, limit = f"{relation.alias}.lvl", self._lowering.settings.cte_max_recursion_depth
-                error = f"error('AURORA:{ER.CTE_MAX_RECURSION_DEPTH}:{limit + 1}')"
+                error = error_expression(mysql_error(ER.CTE_MAX_RECURSION_DEPTH, limit + 1))
                 failed = f"CASE WHEN {level} >= {limit} THEN {error} ELSE 0 END"
                 return [f"CAST({level} + 1 + CAST({failed} AS BIGINT) AS BIGINT) AS lvl"]
         return []

@@ -31,7 +31,6 @@ from aurora_mysql.sql.lower.rows.operations.conversions import (
     cast,
     compute,
     convert,
-    convert_for_column,
     is_numeric_text,
     prepare_integer,
     to_any_number,
@@ -209,7 +208,14 @@ expands(LengthCheck)(lambda _, e: call(e.type, opcodes.String.LIMIT_LENGTH, *e.a
 expands("collate")(lambda _, e: to_text(e.args[0]))
 
 
-expands(ColumnConversion)(lambda _, e: convert_for_column(e.args[0], e.target))
+@expands(ColumnConversion)
+def _convert_for_column(_: RowContext, e: ColumnConversion) -> Expr:
+    (value,) = e.args
+    if value.type.kind == "json" and e.target not in ("string", "binary"):
+        return unwrap_json(value)
+    if e.target in types.NUMERIC:
+        return to_number(value)
+    return to_bytes(value) if value.type.kind == "string" else to_stored_text(value)
 
 
 _CONVERSIONS: dict[Target, Callable[[Expr], Expr]] = {

@@ -339,15 +339,6 @@ def convert(value: Expr, t: SqlType) -> Expr:
     raise NoOperationError
 
 
-def convert_for_column(value: Expr, target: str) -> Expr:
-    """Convert a value that `needs_conversion` for a column of the kind `target`."""
-    if value.type.kind == "json" and target not in ("string", "binary"):
-        return unwrap_json(value)
-    if target in types.NUMERIC:
-        return to_number(value)
-    return to_bytes(value) if value.type.kind == "string" else to_stored_text(value)
-
-
 def conform(value: Expr, t: SqlType) -> Expr:
     """Give the result of an operation on exact numbers the representation of its type `t`."""
     if t.kind == "decimal":

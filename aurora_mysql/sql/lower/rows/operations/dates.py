@@ -19,13 +19,7 @@ from aurora_mysql.sql.lower.rows.operations.conversions import (
     udf,
 )
 from aurora_mysql.sql.type_rules.types import SqlType
-
-_MONTHS = {"YEAR": 12, "QUARTER": 3, "MONTH": 1}
-_SECOND_US = 1_000_000
-_MICROSECONDS = {
-    "WEEK": 7 * 86_400 * _SECOND_US, "DAY": 86_400 * _SECOND_US, "HOUR": 3600 * _SECOND_US, "MINUTE": 60 * _SECOND_US,
-    "SECOND": _SECOND_US, "MICROSECOND": 1,
-}  # fmt: skip
+from aurora_mysql.sql.udf.temporal import UNIT_MONTHS, UNIT_US
 
 
 def to_local(value: Expr, settings: SessionSettings) -> Expr:
@@ -64,15 +58,15 @@ def convert_temporal(context: RowContext, t: SqlType, value: Expr) -> Expr:
 def make_shift_opcode(unit: str, sign: int) -> Opcode:
     """Return the opcode that adds intervals of a simple unit, or with a negative `sign` subtracts them."""
     unit = unit.upper().removeprefix("SQL_TSI_")
-    if unit in _MONTHS:
-        return opcodes.Date.add_months(sign * _MONTHS[unit])
-    require(unit in _MICROSECONDS)
-    return opcodes.Date.add_microseconds(sign * _MICROSECONDS[unit])
+    if unit in UNIT_MONTHS:
+        return opcodes.Date.add_months(sign * UNIT_MONTHS[unit])
+    require(unit in UNIT_US)
+    return opcodes.Date.add_microseconds(sign * UNIT_US[unit])
 
 
 def make_count_opcode(unit: str) -> Opcode:
     """Return the opcode that counts the intervals of a simple unit between two times."""
-    if unit in _MONTHS:
-        return opcodes.Date.count_months(_MONTHS[unit])
-    require(unit in _MICROSECONDS)
-    return opcodes.Date.count_microseconds(_MICROSECONDS[unit])
+    if unit in UNIT_MONTHS:
+        return opcodes.Date.count_months(UNIT_MONTHS[unit])
+    require(unit in UNIT_US)
+    return opcodes.Date.count_microseconds(UNIT_US[unit])

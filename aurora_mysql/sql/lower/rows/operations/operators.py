@@ -71,18 +71,11 @@ def to_operands(values: Sequence[Expr], t: SqlType) -> list[Expr]:
     return [to_double(value) if t.kind == "double" else to_number(value) for value in values]
 
 
-def _make_unsigned_difference(context: RowContext, e: Expr) -> Expr:
-    value = _make_arithmetic(context, e)
-    is_negative = Comparison(types.BOOL, (value, make_constant(0)), operator="<")
-    check = And(types.BOOL, (is_negative, call_udf(types.BOOL, "my_check_sign", is_negative, warns=True)))
-    return share([value], Case(e.type, (check, make_constant(None), value)))
-
-
 def _to_wide_operands(e: Expr) -> list[Expr]:
     return [to_any_number(to_unrounded(value)) for value in e.args]
 
 
-def _make_arithmetic(_: RowContext, e: Expr) -> Expr:
+def _make_sum_or_product(e: Expr) -> Expr:
     if e.type.kind == "wide":
         operands = _to_wide_operands(e)
         if e.operation == "mul":
@@ -177,8 +170,12 @@ _DIVISIONS = {"div": _make_division, "intdiv": _make_integer_division, "mod": _m
 
 @expands(BoundArithmetic)
 def _make_operator(context: RowContext, e: BoundArithmetic) -> Expr:
-    rule = _make_unsigned_difference if e.checks_sign else _DIVISIONS.get(e.operation, _make_arithmetic)
-    return rule(context, e)
+    value = _DIVISIONS[e.operation](context, e) if e.operation in _DIVISIONS else _make_sum_or_product(e)
+    if not e.checks_sign:
+        return value
+    is_negative = Comparison(types.BOOL, (value, make_constant(0)), operator="<")
+    check = And(types.BOOL, (is_negative, call_udf(types.BOOL, "my_check_sign", is_negative, warns=True)))
+    return share([value], Case(e.type, (check, make_constant(None), value)))
 
 
 expands("row_total")(lambda _, e: call(types.INT, opcodes.Arithmetic.add("signed"), *e.args))

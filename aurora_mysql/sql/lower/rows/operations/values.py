@@ -1,18 +1,10 @@
-"""Spells columns, variables, literals and stored functions, and the values for which indexes are searched."""
+"""Spells the values that come from outside an expression: columns, variables, literals and stored functions."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from decimal import Decimal
 from functools import partial
 
-from aurora_mysql.catalog.values.converters import converter
-from aurora_mysql.catalog.values.json_format import JsonError
-from aurora_mysql.catalog.values.multi_valued import (
-    describe_element_type,
-    element_column,
-    multi_valued_search_converter,
-)
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.engine.transaction.read_view import hold_view
@@ -26,12 +18,11 @@ from aurora_mysql.sql.bound_tree.expressions import (
     find_stored_instant,
     make_constant,
 )
-from aurora_mysql.sql.bound_tree.index_searches import SearchedElements
 from aurora_mysql.sql.bound_tree.operators import Case
-from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, PythonFunction, Run
 from aurora_mysql.sql.functions.lookup import get_properties
 from aurora_mysql.sql.lower.rows.expansion import RowContext, expands
-from aurora_mysql.sql.lower.rows.nodes import call, python, require
+from aurora_mysql.sql.lower.rows.nodes import call, require
 from aurora_mysql.sql.lower.rows.operations import conversions, dates
 from aurora_mysql.sql.lower.rows.operations.conversions import to_condition, to_text
 from aurora_mysql.sql.lower.rows.operations.dates import to_local
@@ -112,17 +103,3 @@ def _call_stored_function(_: RowContext, e: BoundStoredCall) -> Expr:
     run = partial(_call, e.site, e.result_name, e.type.kind)
     function = PythonFunction(run, may_wait=True, runs_query=True, stored=e.site)
     return PythonCall(e.type, e.args, function=function, is_volatile=e.is_volatile, is_stateful=e.is_stateful)
-
-
-def _list_elements(convert: Callable[[str], str], document: str) -> str:
-    try:
-        return convert(document)
-    except JsonError:
-        raise RestartInDuckDB from None  # the condition itself reports the error
-
-
-@expands(SearchedElements)
-def _build_elements(_: RowContext, e: SearchedElements) -> Expr:
-    convert = multi_valued_search_converter(e.array, converter(element_column(e.array), strict=True))
-    opcode = opcodes.Json.elements(describe_element_type(e.array.type))
-    return call(types.JSON, opcode, *e.args, fallback=python(partial(_list_elements, convert)))
