@@ -348,9 +348,10 @@ class _LoopOrderer:
                 ready = [forced[len(result.loops)]]
             elif len(members) > 1:
                 ready = [one for one in members if self._can_start(one, pending)] or ready
-            searches: dict[Source | Nest, tuple[Search, int]] = {
-                one: self._search(one, searchable, untested, pending) for one in ready if isinstance(one, TableSource)
-            }
+            searches: dict[Source | Nest, tuple[Search, int]] = {}
+            for one in ready:
+                if isinstance(one, TableSource):
+                    searches[one] = self._search(one, searchable, untested, pending)
             rank = partial(self._rank, searches=searches, searchable=searchable)
             member = max(ready, key=rank) if len(ready) > 1 else ready[0]
             search = searches[member][0] if member in searches else None

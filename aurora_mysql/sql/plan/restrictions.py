@@ -30,6 +30,7 @@ from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
 from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, list_tests, match_keys
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.operations import Operator
 
 #: A condition with more alternatives is only tested, not searched for.
 _MAX_ALTERNATIVES = 128
@@ -47,7 +48,7 @@ _ROLES: dict[str, tuple[Role, Role]] = {
     ">=": ("low", "high"),
 }
 #: These operations return the first and the last instant that a local time may stand for.
-UTC_BOUNDS: dict[Role, str] = {"low": "earliest_utc", "high": "latest_utc"}
+UTC_BOUNDS: dict[Role, Operator] = {"low": "earliest_utc", "high": "latest_utc"}
 
 
 @dataclass(slots=True)

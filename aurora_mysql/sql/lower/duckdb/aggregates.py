@@ -81,7 +81,7 @@ def _lower_aggregate(lowering: Lowering, node: BoundAggregate) -> str | TypedSql
 
 
 def _exempt_from_guards(sql: str) -> str:
-    """Hide the warnings from `_guard_warnings`, which would put aggregates or a subquery's columns into an argument."""
+    """Hide the warnings from `guard_warnings`, which would put aggregates or a subquery's columns into an argument."""
     return replace_warnings(sql, frozenset(), lambda *_: SESSION)
 
 
@@ -218,7 +218,7 @@ def _truncate(sql: str, max_bytes: int) -> str:
     return f"list_transform([{_exempt_from_guards(sql)}], lambda all_: {text})[1]"
 
 
-def lower_group_by(lowering: Lowering, block: Block, groups: Groups) -> str:
+def lower_group_by(lowering: Lowering, block: BlockSql, groups: Groups) -> str:
     """Return the GROUP BY clause, or '' if there are no keys, and record the values of the keys in a group."""
     group, listed = GroupSql(), []
     for item in groups.values:
@@ -246,14 +246,14 @@ def lower_group_by(lowering: Lowering, block: Block, groups: Groups) -> str:
         group.values.append(TypedSql(first, e.type) if needs_group_key(e) else value)
         group.values[-1].facts = lowering.known[node].facts
         if groups.is_rollup:
-            group.totals_order += [SortTerm(f"GROUPING({key})"), make_sort_term(group.values[-1])]
+            block.totals_order += [SortTerm(f"GROUPING({key})"), make_sort_term(group.values[-1])]
         if not (is_redundant := node.origin in groups.redundant):
             listed.append(key)
         if node.origin is not None and not is_repeated:
             has_spellings = e.collated and is_collated and e.one_case is None and not groups.is_rollup
             reads_first = is_redundant or has_spellings or needs_group_key(e)
             group.columns[node.origin] = with_sql(item, first, collated=e.collated) if reads_first else value
-    lowering.names.blocks[block].group = group
+    block.group = group
     keys = ", ".join(listed)
     return f" GROUP BY ROLLUP ({keys})" if groups.is_rollup else keys and f" GROUP BY {keys}"
 

@@ -207,18 +207,15 @@ def _lower_year_start(lowering: Lowering, node: Expr) -> str:
     return f"CASE WHEN {year} = 0 THEN {zero_literal('date')} ELSE {encoded} END"
 
 
-@lowers("of_column", "implicit_cast", shares_operands=False)
+@lowers("of_column", "implicit_cast", "program_variable", shares_operands=False)
 def _lower_declared_value(lowering: Lowering, node: Expr) -> str:
-    sql = cast_to(lowering.lower(node.args[0]), node.type)
-    return f"CAST({sql} AS FLOAT)" if node.type.kind == "float" else sql
-
-
-@lowers("program_variable", shares_operands=False)
-def _lower_variable_value(lowering: Lowering, node: Expr) -> str:
-    if node.type.kind in ("date", "datetime") and node.args[0].type.kind == "string":
+    e = lowering.lower(node.args[0])
+    is_variable_text = node.operation == "program_variable" and node.args[0].type.kind == "string"
+    if is_variable_text and node.type.kind in ("date", "datetime"):
         # The text is a valid date, and DuckDB can skip blocks of rows with a plain constant.
-        return f"TRY_CAST({lowering.lower(node.args[0]).sql} AS {types.duckdb_type(node.type)})"
-    return _lower_declared_value(lowering, node)
+        return f"TRY_CAST({e.sql} AS {types.duckdb_type(node.type)})"
+    sql = cast_to(e, node.type)
+    return f"CAST({sql} AS FLOAT)" if node.type.kind == "float" else sql
 
 
 @lowers(ColumnConversion, shares_operands=False)

@@ -92,8 +92,6 @@ class GroupSql:
     #: For each item, its DuckDB grouping key, and its value in a group.
     keys: list[str] = field(default_factory=list)
     values: list[TypedSql] = field(default_factory=list)
-    #: With ROLLUP, the order in which each total follows its groups.
-    totals_order: list[SortTerm] = field(default_factory=list)
     #: The value in a group of each column that is an item.
     columns: dict[RelationColumn, TypedSql] = field(default_factory=dict)
 
@@ -107,6 +105,8 @@ class BlockSql:
     #: Returns the values that identify a row of the FROM clause.
     list_row_keys: Callable[[], list[str]] = list
     group: GroupSql | None = None
+    #: With ROLLUP, the order in which each total follows its groups.
+    totals_order: list[SortTerm] = field(default_factory=list)
     #: Above zero while the arguments of an aggregate are lowered.
     aggregate_depth: int = 0
     #: The alias of an extra one-row table, or ''. An aggregate of this query that has only outer columns also reads
@@ -129,7 +129,7 @@ class BlockSql:
         """Return the terms that sort the rows or the groups as they reach the windows."""
         if self.group is None:
             return self.list_read_order()
-        return self.group.totals_order or order_by_first_row(self.list_read_order())
+        return self.totals_order or order_by_first_row(self.list_read_order())
 
     def write_read_order(self) -> str:
         """Return the ORDER BY clause, or '', for an order-sensitive aggregate that has none of its own."""

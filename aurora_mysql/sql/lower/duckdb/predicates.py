@@ -54,7 +54,7 @@ def _lower_connective(lowering: Lowering, node: Connective) -> str:
     if node.operation not in CONNECTIVES:
         return f"({f' {keyword} '.join(map(lowering.lower_condition, node.args))})"
     parts = [TypedSql(as_boolean(e), node.type, facts=e.facts) for e in lowering.lower_args(node)]
-    return _join_conditions(node, _guard_warnings(keyword, parts, joining=node.is_in_join))
+    return _join_conditions(node, guard_warnings(keyword, parts, joining=node.is_in_join))
 
 
 def _join_conditions(node: Connective, parts: Sequence[TypedSql]) -> str:
@@ -94,7 +94,7 @@ def _hide_from_optimizer(condition: str) -> str:
     return f"coalesce(({condition}), NULL)"
 
 
-def _guard_warnings(op: str, parts: Sequence[TypedSql], *, joining: bool) -> list[TypedSql]:
+def guard_warnings(op: str, parts: Sequence[TypedSql], *, joining: bool) -> list[TypedSql]:
     """Return the operands of an AND or OR with warnings suppressed for rows that other operands decide.
 
     DuckDB evaluates operands in any order. That doesn't change the result, but it changes the warnings, and in strict

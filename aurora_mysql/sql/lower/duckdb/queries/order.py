@@ -36,7 +36,7 @@ def lower_sort_key(lowering: Lowering, term: OrderTerm) -> SortTerm:
 def lower_order(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[SortTerm]:
     """Return the terms of ORDER BY, or of the implied order."""
     if select.has_implied_order and select.groups is not None:
-        return _sort_totals(block) if select.groups.is_rollup else []
+        return list(block.totals_order)
     if select.has_implied_order and block.window_order:
         return list(block.window_order)
     return [lower_sort_key(lowering, key) for key in select.sort_keys]
@@ -68,7 +68,7 @@ def list_ties(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[
     if select.ties is Ties.NONE:
         return []
     if select.ties is Ties.TOTALS:
-        return _sort_totals(block)
+        return list(block.totals_order)
     if select.ties is Ties.GROUP_KEYS:
         return [lower_sort_key(lowering, term) for term in select.order[select.sort_key_count :]]
     terms, table = list_read_order(lowering, select), select.sources
@@ -77,11 +77,6 @@ def list_ties(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[
     order = plan_reads(lowering, select).list_natural_order()
     is_plain_key = isinstance(table, TableSource) and all(table.columns[at].type.integral for _, at, _ in order)
     return order_by_first_row(terms, is_plain_key=is_plain_key)
-
-
-def _sort_totals(block: BlockSql) -> list[SortTerm]:
-    assert block.group is not None
-    return list(block.group.totals_order)
 
 
 def export_order(terms: Sequence[SortTerm]) -> tuple[list[str], list[SortTerm]]:

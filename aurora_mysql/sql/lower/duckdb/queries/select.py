@@ -85,7 +85,7 @@ class _SelectWriter:
         draws = list(filter(has_random_sequence, [*later, *(select.groups.values if select.groups else ())]))
         if any(isinstance(e, _ROW_READERS) and has_random_sequence(e) for root in draws for e in root.walk()):
             self._number_rows()
-        self._group_by = "" if select.groups is None else lower_group_by(lowering, select.block, select.groups)
+        self._group_by = "" if select.groups is None else lower_group_by(lowering, block, select.groups)
         if draws and self._from and (select.groups or block.row_number == "0" or self._where):
             lowering.builder.row_number = _write_row_number(block.list_window_input_order())
         self._values = list(map(lowering.lower, select.written_items))
