@@ -178,7 +178,7 @@ def _parse_rename(cur: TokenCursor, spec: AlterSpec) -> None:
 def _parse_alter(cur: TokenCursor, spec: AlterSpec) -> None:
     if cur.accept_word("INDEX"):
         action = spec.add("key visibility", name=cur.expect_ident())
-        action.flag = cur.accept_any("VISIBLE", "INVISIBLE") == "VISIBLE"
+        action.flag = cur.expect_any("VISIBLE", "INVISIBLE") == "VISIBLE"
         return
     if cur.accept_any("CHECK", "CONSTRAINT"):
         action = spec.add("check enforcement", name=cur.expect_ident())
