@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from aurora_mysql.sql.parse.grammar.cursor import END, UnexpectedTokenError
 from aurora_mysql.sql.parse.grammar.expressions import parse_expression
 from aurora_mysql.sql.parse.grammar.statements import make_cursor
@@ -20,21 +22,16 @@ class ExpressionReader:
         """Consume an expression that a semicolon or a token in `ends` follows, and return its source text."""
         cur = self._cur
         start = cur.position
-        if self._try_parse(start) and self._grammar.symbol in (*ends, ";", END):
-            cur.position = self._grammar.position
-        else:
+        self._grammar.move_to(start)
+        with suppress(UnexpectedTokenError, RecursionError):
+            parse_expression(self._grammar)
+            if self._grammar.symbol in (*ends, ";", END):
+                cur.position = self._grammar.position
+        if cur.position == start:
             self._skip_other_text(ends)
         if cur.position == start:
             raise cur.syntax_error()
         return cur.text_between(start, cur.position)
-
-    def _try_parse(self, start: int) -> bool:
-        self._grammar.move_to(start)
-        try:
-            parse_expression(self._grammar)
-        except (UnexpectedTokenError, RecursionError):
-            return False
-        return True
 
     def _skip_other_text(self, ends: tuple[str, ...]) -> None:
         """Skip a setting of SET, or an invalid expression, which in a stored program must fail only when it runs."""

@@ -103,8 +103,6 @@ class BodyParser:
         """Parse semicolon-terminated statements up to one of the keywords `ends`."""
         code: Code = []
         while not self.cur.peek_any(*ends):
-            if self.cur.at_end:
-                raise self.cur.syntax_error()
             code += self._node()
             self.cur.expect_op(";")
         return code
@@ -335,15 +333,20 @@ class BodyParser:
             if isinstance(condition, str) or "sqlstate" not in condition:
                 raise mysql_error(ER.SIGNAL_BAD_CONDITION_TYPE)
             signal.sqlstate = condition["sqlstate"]
-        while cur.accept_op(",") if signal.items else cur.accept_word("SET"):
-            name = cur.expect_ident().upper()
-            if name not in _CONDITION_ITEMS:
-                raise cur.syntax_error()
-            cur.expect_op("=")
-            if name in signal.items:
-                self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
-            signal.items[name] = self._expression(",")
+        if cur.accept_word("SET"):
+            self._add_signal_item(signal)
+            while cur.accept_op(","):
+                self._add_signal_item(signal)
         return signal
+
+    def _add_signal_item(self, signal: Signal) -> None:
+        name = self.cur.expect_ident().upper()
+        if name not in _CONDITION_ITEMS:
+            raise self.cur.syntax_error()
+        self.cur.expect_op("=")
+        if name in signal.items:
+            self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
+        signal.items[name] = self._expression(",")
 
     def _diagnostics(self) -> Diagnostics:
         cur = self.cur
@@ -426,12 +429,10 @@ class BodyParser:
         statement = statements[0]
         if statement.type in FORBIDDEN_STATEMENTS:
             raise mysql_error(ER.SP_BADSTATEMENT, statement.type)
-        if statement.type in (*PARAMETERIZED_STATEMENTS, "CALL", "DO") and not {"OUTFILE", "DUMPFILE"} & set(
-            map(str.upper, statement.tokens)
-        ):
+        is_export = not {"OUTFILE", "DUMPFILE"}.isdisjoint(map(str.upper, statement.tokens))
+        is_unknown = statement.type not in PREPARABLE and statement.type not in DYNAMIC_SQL
+        if is_unknown or (statement.type in (*PARAMETERIZED_STATEMENTS, "CALL", "DO") and not is_export):
             self._check(check_text, source)
-        elif statement.type not in PREPARABLE and statement.type not in DYNAMIC_SQL:
-            self._check(check_text, source)  # Not a known statement: report the syntax error.
         if self._kind == "EVENT" and is_event_definition(statement.tokens):
             raise mysql_error(ER.EVENT_RECURSION_FORBIDDEN)
         if self._kind in ("FUNCTION", "TRIGGER"):
