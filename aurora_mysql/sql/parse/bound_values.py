@@ -11,13 +11,8 @@ from decimal import Decimal
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS, word_set
-from aurora_mysql.sql.parse.tokens.statement import (
-    PARAMETERIZED_STATEMENTS,
-    BoundBytes,
-    Statement,
-    find_decimal_kind,
-    to_literal,
-)
+from aurora_mysql.sql.parse.tokens.lexer import find_decimal_kind
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, BoundBytes, Statement, to_literal
 from aurora_mysql.sql.parse.typed_literals import call_for
 from aurora_mysql.sql.result import Value
 

@@ -21,6 +21,7 @@ from aurora_mysql.sql.parse.rewrites.lifted_values import (
     read_negative,
 )
 from aurora_mysql.sql.parse.samples import Sample
+from aurora_mysql.sql.parse.tokens.rewriter import Change, replace_tokens
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, join_with_hints
 from aurora_mysql.sql.result import Value
@@ -33,7 +34,7 @@ _HEX = ("x'", "X'", "0x")
 class Fingerprint:
     """A statement whose literals are replaced by placeholders. `key` identifies it in the plan cache.
 
-    `params`, `kinds` and `positions` give the literals' values, kinds and indexes in `tokens`.
+    `params` and `positions` give the literals' values and indexes in `tokens`. Each is a ``?`` and the literal's kind.
 
     `has_cells` marks an INSERT of one row, whose complete values are parameters of any kind, including NULL.
 
@@ -46,12 +47,10 @@ class Fingerprint:
 
     key: str
     params: list[Value]
-    kinds: list[str]
     tokens: list[str]
     positions: list[int]
     has_cells: bool = False
     rewrites_literals: bool = False
-    flags: list[str] = field(default_factory=list)
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
     placeholders: dict[int, int] = field(default_factory=dict)
@@ -62,49 +61,37 @@ class Fingerprint:
 _PRIORITIES = ("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY")
 
 
-def normalize_insert(statement: Statement) -> Statement:
-    """Rewrite INSERT or REPLACE to one form: ``INSERT INTO t (columns) VALUES ...``.
-
-    REPLACE and IGNORE move to `flags`, which are part of the fingerprint's key.
-    """
+def _normalize_insert(statement: Statement) -> Statement:
+    """Rewrite INSERT or REPLACE to one form: ``INSERT [IGNORE] INTO t (columns) VALUES ...``."""
     tokens = statement.tokens
     index = 1
     for modifiers in (_PRIORITIES, ("IGNORE",) if statement.type == "INSERT" else (), ("INTO",)):
         index += index < len(tokens) and tokens[index].upper() in modifiers
-    words = [token.upper() for token in tokens[:index]]
-    flags: list[str] = [word for word in ("REPLACE", "IGNORE") if word in words]
+    verb = ["INSERT", "IGNORE"] if "IGNORE" in map(str.upper, tokens[:index]) else [statement.type]
+    changes: list[Change] = [(0, index, [*verb, "INTO"])]
     rest = index + (3 if tokens[index + 1 : index + 2] == ["."] else 1)
-    rewritten, kept = ["INSERT", "INTO", *tokens[index:rest]], list[int | str]()
     if rest + 1 < len(tokens) and tokens[rest].upper() == "SET":
-        columns: list[str] = []
-        while not columns or (rest + 1 < len(tokens) and tokens[rest] == ","):
-            begin = rest + 1
-            equals = next((at for at in range(begin, len(tokens)) if tokens[at] in ("=", ":=")), len(tokens))
-            if equals == begin or equals + 1 >= len(tokens) or "," in tokens[begin:equals]:
-                check_text(statement.text)
-            rest, depth = equals + 1, 0
-            while rest < len(tokens) and (depth or not _ends_value(tokens, rest)):
-                depth += (tokens[rest] == "(") - (tokens[rest] == ")")
-                rest += 1
-            columns += [*tokens[begin:equals], ","]
-            kept += [*range(equals + 1, rest), ","]
-        rewritten += ["(", *columns[:-1], ")", "VALUES", "("]
-        kept[-1] = ")"
-    kept += range(rest, len(tokens))  # A number stands for the original token with that index.
-    new_index = {old: new for new, old in enumerate(kept, len(rewritten))}
-    rewritten += [tokens[old] if isinstance(old, int) else old for old in kept]
-    literals = {new_index[i]: literal for i, literal in statement.literals.items() if i in new_index}
-    return Statement(
-        statement.text,
-        rewritten,
-        literals,
-        "INSERT",
-        statement.param_count,
-        flags,
-        statement.row_alias,
-        hints=statement.hints,
-        sample=statement.sample,
-    )
+        changes += _convert_assignments(statement, rest)
+    return replace_tokens(statement, changes)
+
+
+def _convert_assignments(statement: Statement, start: int) -> list[Change]:
+    """Return the changes that turn the ``SET a = 1, b = 2`` at `start` into ``(a, b) VALUES (1, 2)``."""
+    tokens, end = statement.tokens, start
+    columns: list[str] = []
+    removals: list[Change] = []
+    while not columns or (end + 1 < len(tokens) and tokens[end] == ","):
+        begin = end + 1
+        equals = next((at for at in range(begin, len(tokens)) if tokens[at] in ("=", ":=")), len(tokens))
+        if equals == begin or equals + 1 >= len(tokens) or "," in tokens[begin:equals]:
+            check_text(statement.text)
+        end, depth = equals + 1, 0
+        while end < len(tokens) and (depth or not _ends_value(tokens, end)):
+            depth += (tokens[end] == "(") - (tokens[end] == ")")
+            end += 1
+        columns += [*tokens[begin:equals], ","]
+        removals.append((begin, equals + 1, ()))
+    return [(start, start + 1, ["(", *columns[:-1], ")", "VALUES", "("]), *removals, (end, end, [")"])]
 
 
 def _ends_value(tokens: list[str], index: int) -> bool:
@@ -121,53 +108,47 @@ def _has_query(tokens: list[str]) -> bool:
     return any(find_outer_clause(tokens, word) < len(tokens) for word in ("SELECT", "WITH"))
 
 
-def _extract_row_alias(statement: Statement) -> None:
-    """Move the aliases of ``VALUES (...) AS new [(columns)] ON DUPLICATE ...`` from the tokens to their fields."""
+def _extract_row_alias(statement: Statement) -> tuple[Statement, str, list[str]]:
+    """Split ``INSERT ... AS new [(columns)] ON DUPLICATE ...`` into the rest, the row's alias and the column names."""
     tokens = statement.tokens
     for index in range(3, len(tokens) - 3):
-        if tokens[index - 1] == ")" and tokens[index].upper() == "AS" and index not in statement.literals:
+        if tokens[index - 1] == ")" and tokens[index].upper() == "AS":
             end = index + 2
             names: list[str] = []
             if tokens[end] == "(" and ")" in tokens[end:]:
                 close = tokens.index(")", end)
                 names, end = [p.strip("`") for p in tokens[end + 1 : close] if p != ","], close + 1
-            if not _is_on_duplicate(tokens, end) or _has_query(tokens[:index]):
-                return
-            statement.row_alias, statement.row_columns = tokens[index + 1].strip("`"), names
-            del tokens[index:end]
-            removed = end - index
-            statement.literals = {i if i < index else i - removed: v for i, v in statement.literals.items()}
-            return
+            has_literal = not statement.literals.keys().isdisjoint(range(index, end))  # The grammar rejects that.
+            if has_literal or not _is_on_duplicate(tokens, end) or _has_query(tokens[:index]):
+                break
+            return replace_tokens(statement, [(index, end, ())]), tokens[index + 1].strip("`"), names
+    return statement, "", []
 
 
 def parameterize(statement: Statement) -> Fingerprint:
     """Extract a statement's literals and return its fingerprint."""
-    if statement.type in ("INSERT", "REPLACE"):
-        is_set = any(token[:4].upper() == "SET" for token in statement.tokens[:8])
-        statement = normalize_insert(statement)
-        _extract_row_alias(statement)
-        fingerprint = _try_extract_cells(statement, is_set=is_set) or _extract_literals(statement)
-        fingerprint.flags, fingerprint.row_alias = statement.flags, statement.row_alias
-        fingerprint.row_columns = statement.row_columns
-        fingerprint.key = " ".join((*statement.flags, statement.row_alias, *statement.row_columns, fingerprint.key))
-        return fingerprint
-    return _extract_literals(statement)
+    if statement.type not in ("INSERT", "REPLACE"):
+        return _extract_literals(statement)
+    is_set = "SET" in [token[:4].upper() for token in statement.tokens[:8]]
+    statement, alias, columns = _extract_row_alias(_normalize_insert(statement))
+    fingerprint = _try_extract_cells(statement, is_set=is_set) or _extract_literals(statement)
+    fingerprint.row_alias, fingerprint.row_columns = alias, columns
+    fingerprint.key = " ".join((alias, *columns, fingerprint.key))
+    return fingerprint
 
 
 def list_param_tokens(statement: Statement) -> list[int]:
     """Return the index of the token behind each parameter of a query's fingerprint."""
-    lifted = find_lifted_values(statement)
-    return sorted([*statement.literals, *(last for _, last, _ in lifted)])
+    return sorted([*statement.literals, *(end - 1 for _, end, _ in find_lifted_values(statement))])
 
 
 def _extract_literals(statement: Statement) -> Fingerprint:
-    lifted = lift_values(statement)
-    tokens = list(lifted.tokens)
+    statement = lift_values(statement)
+    tokens = list(statement.tokens)
     params: list[Value] = []
-    kinds: list[str] = []
     positions: list[int] = []
     placeholders, hex_params = dict[int, int](), dict[int, str]()
-    for index, (kind, value) in lifted.literals.items():
+    for index, (kind, value) in statement.literals.items():
         if kind == "p":
             kind, value = "s", ""
         elif kind in HEX_KINDS:
@@ -175,13 +156,12 @@ def _extract_literals(statement: Statement) -> Fingerprint:
         elif isinstance(token := tokens[index], BoundText):
             placeholders[len(params)] = token.number
         tokens[index] = "?" + kind
-        kinds.append("s" if kind in HEX_KINDS else kind)
         params.append(value)
         positions.append(index)
     key = _make_key(statement, tokens) + (f" {placeholders}" if placeholders else "")
     key += "" if statement.sample is None else f" {tuple(statement.sample)}"
     return Fingerprint(
-        key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params, sample=statement.sample
+        key, params, tokens, positions, placeholders=placeholders, hex_params=hex_params, sample=statement.sample
     )
 
 
@@ -228,7 +208,7 @@ def find_first_row(statement: Statement) -> range | None:
     end = next(iter(statement.literals), len(tokens))
     candidates = (at for at in range(3, end) if tokens[at] == "(" and tokens[at - 2][:5].upper() not in (".", "INTO"))
     start = next((at for at in candidates if tokens[at - 1][:7].upper() in ("VALUES", "VALUE")), len(tokens))
-    if any(token[:7].upper() in ("SELECT", "UPDATE") for token in tokens[:start]):
+    if {token[:7].upper() for token in tokens[:start]} & {"SELECT", "UPDATE"}:
         return None
     for at in range(start, len(tokens)):
         if not (depth := depth + (tokens[at] == "(") - (tokens[at] == ")")):
@@ -265,7 +245,7 @@ def _try_extract_cells(statement: Statement, *, is_set: bool) -> Fingerprint | N
         token, size = tokens[index], 1
         if depth == 1 and normalized[-1] in ("(", ",") and (cell := _read_cell(statement, index)) is not None:
             (value, size), token, has_minus = cell, "?v", has_minus or token == "-"
-            if is_set and size > 1 and statement.length <= SLICE_CHARS:
+            if is_set and size > 1 and len(statement.text) <= SLICE_CHARS:
                 return None
             params.append(value)
         elif index in literals:
@@ -277,8 +257,7 @@ def _try_extract_cells(statement: Statement, *, is_set: bool) -> Fingerprint | N
         index, depth = index + size, depth + (token == "(") - (token == ")")
     normalized += tokens[row.stop :]
     positions = [i for i, token in enumerate(normalized) if token[0] == "?"]
-    kinds = [normalized[i][1:] for i in positions]
-    return Fingerprint(_make_key(statement, normalized), params, kinds, normalized, positions, bool(params), has_minus)
+    return Fingerprint(_make_key(statement, normalized), params, normalized, positions, bool(params), has_minus)
 
 
 def literal_key(value: Value) -> tuple[type, Hashable]:

@@ -37,5 +37,5 @@ def fold_names(tree: Node, catalog: Catalog) -> Node:
 
 def get_written_alias(table: Node) -> str:
     """Return the alias or name of a table in FROM as the client spelled it, or '' if folding has not changed it."""
-    name = (table.args.get("alias") or table).this
+    name = (table.args.get("alias") or table).args.get("this")
     return str(_WRITTEN.get(name, "")) if isinstance(name, exp.Identifier) else ""

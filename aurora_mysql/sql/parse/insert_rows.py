@@ -17,7 +17,7 @@ from aurora_mysql.sql.parse.grammar.operators import CONCATENATION
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.text_patterns import cut_any_length, same_values
-from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
+from aurora_mysql.sql.parse.tokens.rewriter import replace_tokens
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, encode_in_slices, to_literal
@@ -82,10 +82,8 @@ def try_read_token_rows(statement: Statement) -> Statement | None:
     while end < len(body):
         end += 1 + len(encode_in_slices(texts.pop(), "surrogatepass"))
     (part,) = split_in_mode(f"VALUES {sample.decode()}", SqlMode.PIPES_AS_CONCAT)
-    rewriter = TokenRewriter(statement.tokens, statement.literals)
-    rewriter.replace(start - 1, len(texts), [part.literals.get(at, token) for at, token in enumerate(part.tokens)])
-    tokens, literals = rewriter.finish()
-    return _try_attach(replace(statement, tokens=tokens, literals=literals), rows, sample.decode(), counts)
+    written = [part.literals.get(at, token) for at, token in enumerate(part.tokens)]
+    return _try_attach(replace_tokens(statement, [(start - 1, len(texts), written)]), rows, sample.decode(), counts)
 
 
 def _try_attach(statement: Statement, rows: TextRows, sample: str, counts: tuple[int, int, int]) -> Statement | None:

@@ -9,7 +9,8 @@ _CLAUSES = ("alias", "order", "limit", "offset")
 
 def row_items(node: exp.Expression) -> list[exp.Expression] | None:
     """Return the items of a row constructor, or None for a scalar."""
-    node = unwrap_scalar(node)
+    while isinstance(node, exp.Paren):
+        node = node.this
     is_row = isinstance(node, exp.Tuple) or (isinstance(node, exp.Anonymous) and str(node.this).lower() == "row")
     return list(node.expressions) if is_row else None
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import TypeAlias
 
 from sqlglot import exp
 
@@ -16,14 +15,14 @@ from aurora_mysql.sql.parse.folded_names import fold_names
 from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, UnexpectedTokenError
 from aurora_mysql.sql.parse.grammar.statements import build_tree, make_cursor, raise_syntax_error
 from aurora_mysql.sql.parse.joins import apply_join_precedence
-from aurora_mysql.sql.parse.meta_keys import IGNORES, INTO_NAMES, PARAM, REPLACES, ROW_ALIAS, ROW_COLUMNS
+from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, PARAM, ROW_ALIAS, ROW_COLUMNS
 from aurora_mysql.sql.parse.quoted_keywords import try_parse_stored
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
 from aurora_mysql.sql.parse.samples import mark_sample
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import MAX_TOKENS, double_text, split, too_many_tokens
 from aurora_mysql.sql.parse.trees import link_tree, list_nodes
-from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER, try_decode_variable
+from aurora_mysql.sql.parse.typed_literals import VARIABLE_KIND, VARIABLE_PARAMETER, decode_variable
 from aurora_mysql.sql.result import Value
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
@@ -59,11 +58,7 @@ def list_table_names(query: str, catalog: Catalog) -> list[tuple[str, str]]:
     return [(node.db, node.name) for node in fold_names(parse_one_mysql(query), catalog).find_all(exp.Table)]
 
 
-#: A fingerprint's tree, and the indexes of the parameters whose values are pinned in it.
-ParsedFingerprint: TypeAlias = tuple[exp.Expression, set[int]]
-
-
-def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
+def parse_fingerprint(fingerprint: Fingerprint, text: str) -> tuple[exp.Expression, set[int]]:
     """Return a fingerprint's tree, and the indexes of its pinned parameters.
 
     A parameter is pinned if the tree is valid only for its current value, as for a type's length or an alias.
@@ -76,24 +71,27 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     literals: dict[int, exp.Expression] = {}
     for index, position in enumerate(fingerprint.positions):
         value = fingerprint.params[index]
-        if (variable := try_decode_variable(fingerprint.kinds[index])) is not None:
-            literals[position] = exp.Literal.number(variable[0])
-            VARIABLE_PARAMETER.set(literals[position], (index, variable[1]))
+        kind = fingerprint.tokens[position][1:]
+        if kind.startswith(VARIABLE_KIND):
+            number, declared = decode_variable(kind)
+            literals[position] = exp.Literal.number(number)
+            VARIABLE_PARAMETER.set(literals[position], (index, declared))
             continue
-        is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index] == "*s"
+        is_string = value is None or isinstance(value, str | bytes) or kind == "*s"
         literals[position] = literal = exp.Literal(this=literal_text(value), is_string=is_string)
         PARAM.set(literal, index)
         if isinstance(value, tuple):
             literal.args[_LEVEL_VALUES] = ascii(value).encode().hex()
-    tokens = ["REPLACE", *fingerprint.tokens[1:]] if "REPLACE" in fingerprint.flags else fingerprint.tokens
-    cursor = make_cursor(tokens, literals)
+    cursor = make_cursor(fingerprint.tokens, literals)
     try:
         tree = _build(cursor)
     except UnexpectedTokenError:
         raise_syntax_error(text)
     if cursor.into is not None:
         _move_into_to_meta(tree, *cursor.into)
-    _annotate(tree, fingerprint)
+    if fingerprint.row_alias:
+        ROW_ALIAS.set(tree, fingerprint.row_alias)
+        ROW_COLUMNS.set(tree, fingerprint.row_columns)
     if fingerprint.sample is not None:
         mark_sample(tree, fingerprint.sample, list(literals.values()))
     return tree, cursor.pinned
@@ -115,17 +113,6 @@ def _move_into_to_meta(tree: exp.Expression, query: exp.Expression, targets: lis
     if isinstance(tree, exp.Query | exp.Values) and all(isinstance(target, exp.Parameter) for target in targets):
         query.set("into", None)
         INTO_NAMES.set(tree, [target.name.lower() for target in targets])
-
-
-def _annotate(tree: exp.Expression, fingerprint: Fingerprint) -> None:
-    """Store in the root's meta what the fingerprint has removed from the tokens."""
-    if "REPLACE" in fingerprint.flags:
-        REPLACES.set(tree, True)
-    if "IGNORE" in fingerprint.flags:
-        IGNORES.set(tree, True)
-    if fingerprint.row_alias:
-        ROW_ALIAS.set(tree, fingerprint.row_alias)
-        ROW_COLUMNS.set(tree, fingerprint.row_columns)
 
 
 def literal_text(value: Value) -> str:

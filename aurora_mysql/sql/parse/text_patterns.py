@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from operator import eq
+from decimal import Decimal
 from typing import NamedTuple
 
 from aurora_mysql.core._native import split_literals
-from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
 
 #: A longer text is folded from its first execution, unless a few long strings make up the rest.
@@ -39,7 +38,10 @@ def cut_any_length(sql: str) -> Cut | None:
 
 def same_values(some: Sequence[Value], others: Sequence[Value]) -> bool:
     """Return True if the values are pairwise identical, including their types, signs and scales."""
-    return len(some) == len(others) and all(map(eq, map(literal_key, some), map(literal_key, others)))
+    for one, other in zip(some, others, strict=False):
+        if type(one) is not type(other) or one != other or (type(one) in (Decimal, float) and str(one) != str(other)):
+            return False
+    return len(some) == len(others)
 
 
 def has_same_literals(found: Sequence[Value], lifted: Sequence[Value]) -> bool:

@@ -18,7 +18,7 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _PREFIX = "_AS_"
 #: A compiled statement has ``_VARIABLE(?b...)``. No client can write a literal of that kind, which encodes the type.
-VARIABLE_CALL, _VARIABLE_KIND = "_VARIABLE", "b"
+VARIABLE_CALL, VARIABLE_KIND = "_VARIABLE", "b"
 #: A key in the meta of that literal's node: the index of the parameter, and its type.
 VARIABLE_PARAMETER = MetaKey[tuple[int, ColumnType]]("variable_parameter")
 #: No column can be declared larger, but a client could write the call directly.
@@ -38,12 +38,10 @@ def call_for(kind: ColumnType) -> str:
 @lru_cache(maxsize=1024)
 def encode_variable(number: int, kind: ColumnType) -> str:
     """Return the kind of the literal that stands for the variable with this number."""
-    return _VARIABLE_KIND + repr((number, *astuple(kind))).encode().hex()
+    return VARIABLE_KIND + repr((number, *astuple(kind))).encode().hex()
 
 
-def try_decode_variable(kind: str) -> tuple[int, ColumnType] | None:
-    if kind[:1] != _VARIABLE_KIND or len(kind) == 1:
-        return None
+def decode_variable(kind: str) -> tuple[int, ColumnType]:
     number, *fields = literal_eval(bytes.fromhex(kind[1:]).decode())
     return number, ColumnType(*fields)
 

@@ -202,7 +202,9 @@ class GrammarCursor:
         """Consume a name. It may be a reserved word only if that is one of `keywords`."""
         if not is_word(self.symbol) or (self.symbol in RESERVED and self.symbol not in keywords):
             raise UnexpectedTokenError(self.position)
-        node = make_identifier(self.tokens[self.position])
+        token = self.tokens[self.position]
+        is_quoted = token[0] == "`"
+        node = exp.Identifier(this=token[1:-1].replace("``", "`") if is_quoted else token, quoted=is_quoted)
         self.position += 1
         self.symbol = self.symbols[self.position]
         return self.locate(node) if self.offsets else node
@@ -224,7 +226,9 @@ class GrammarCursor:
         symbol, node = self.symbol, self.literals.get(self.position)
         if symbol not in symbols:
             raise UnexpectedTokenError(self.position)
-        token = self.advance()
+        token = self.tokens[self.position]
+        self.position += 1
+        self.symbol = self.symbols[self.position]
         if node is not None:
             return node
         if token[0] == "?":

@@ -4,9 +4,14 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.sql.parse.grammar.cursor import PARAMETER, QUOTED, STRING, GrammarCursor, make_identifier
-from aurora_mysql.sql.parse.grammar.data_types import parse_charset_name
-from aurora_mysql.sql.parse.grammar.operands import make_call, parse_enclosed_query, parse_operand, parse_parentheses
+from aurora_mysql.sql.parse.grammar.cursor import GrammarCursor, is_word, make_identifier
+from aurora_mysql.sql.parse.grammar.operands import (
+    SUFFIXES,
+    parse_collate,
+    parse_enclosed_query,
+    parse_operand,
+    parse_parentheses,
+)
 from aurora_mysql.sql.parse.grammar.operators import (
     ARITHMETIC,
     BIT_XOR,
@@ -17,14 +22,11 @@ from aurora_mysql.sql.parse.grammar.operators import (
     NEGATABLE_PREDICATES,
     NODES,
     PREDICATE,
-    SUM,
 )
-from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.parse.tokens.keywords import RESERVED
 from aurora_mysql.sql.parse.trees import Node, make_node
 
-_PREFIXES = word_set("+ - ~ ! BINARY")
-_SUFFIXES = word_set("-> ->> COLLATE")
-_NAME_CONTINUATIONS = _SUFFIXES | {".", "("}
+_NAME_CONTINUATIONS = SUFFIXES | {".", "("}
 #: These words are operators only before one of the given symbols. Otherwise they are aliases.
 _SECOND_WORDS = {"SOUNDS": ("LIKE",), "MEMBER": ("OF", "(")}
 
@@ -39,13 +41,13 @@ def _needs_parentheses(left: Node, operator: str) -> bool:
 def parse_expression(cursor: GrammarCursor, min_level: int = 0, first: Node | None = None) -> Node:
     """Consume operands and the operators of at least `min_level`. `first` is an operand that was already read."""
     start = cursor.position
-    if cursor.symbol == QUOTED and not cursor.offsets and (column := _try_parse_quoted_column(cursor)):
+    if cursor.symbols[start + 1] == "." and first is None and (column := _try_parse_qualified_column(cursor)):
         node, max_level = column, BIT_XOR
     elif cursor.symbol == "NOT" and min_level <= COMPARISON:
         cursor.advance()
         node, max_level = make_node(exp.Not, this=parse_expression(cursor, COMPARISON)), COMPARISON
     else:
-        node, max_level = first or _parse_unary(cursor), BIT_XOR
+        node, max_level = first or parse_operand(cursor), BIT_XOR
     if cursor.symbol == CONCATENATION and max_level == BIT_XOR:
         node = _parse_concatenation(cursor, node, start)
     # No operator can follow the result of a looser one: ``a IS NULL + 1`` is an error.
@@ -57,7 +59,7 @@ def parse_expression(cursor: GrammarCursor, min_level: int = 0, first: Node | No
                 break
             node = _parse_predicate(cursor, node)
         elif symbol == "COLLATE":
-            node = _parse_collate(cursor, node)
+            node = parse_collate(cursor, node)
         else:
             cursor.advance()
             node = make_node(NODES[symbol], this=node, expression=parse_expression(cursor, level + 1))
@@ -77,9 +79,9 @@ def _parse_concatenation(cursor: GrammarCursor, node: Node, start: int) -> Node:
     operands = [(start, cursor.position - 1)]
     while cursor.accept(CONCATENATION):
         start = cursor.position
-        operand = _parse_unary(cursor)
+        operand = parse_operand(cursor)
         while cursor.symbol == "COLLATE":
-            operand = _parse_collate(cursor, operand)
+            operand = parse_collate(cursor, operand)
         operands.append((start, cursor.position - 1))
         node = make_node(exp.DPipe, this=node, expression=operand)
     if len(operands) > 1:
@@ -87,10 +89,12 @@ def _parse_concatenation(cursor: GrammarCursor, node: Node, start: int) -> Node:
     return node
 
 
-def _try_parse_quoted_column(cursor: GrammarCursor) -> Node | None:
-    """Consume a quoted table and column name. This shortcut serves most operands in the statements of ORMs."""
-    start, symbols = cursor.position, cursor.symbols
-    if symbols[start + 1] != "." or symbols[start + 2] != QUOTED or symbols[start + 3] in _NAME_CONTINUATIONS:
+def _try_parse_qualified_column(cursor: GrammarCursor) -> Node | None:
+    """Consume a table and a column name. This shortcut serves most operands in the statements of ORMs."""
+    start = cursor.position
+    table, _, column, following = cursor.symbols[start : start + 4]
+    are_names = is_word(table) and table not in RESERVED and is_word(column)
+    if not are_names or following in _NAME_CONTINUATIONS or cursor.offsets:
         return None
     cursor.position += 2
     return make_node(exp.Column, this=make_identifier(cursor.advance()), table=make_identifier(cursor.tokens[start]))
@@ -144,7 +148,7 @@ def _parse_predicate(cursor: GrammarCursor, subject: Node) -> Node:
         node = make_node(exp.Like, this=subject, expression=parse_arithmetic(cursor), negate=is_negated or None)
         if cursor.accept("ESCAPE"):
             start = cursor.position
-            escape = _parse_concatenation(cursor, _parse_unary(cursor), start)
+            escape = _parse_concatenation(cursor, parse_operand(cursor), start)
             node = make_node(exp.Escape, this=node, expression=escape)
             if LEVELS.get(cursor.symbol, 0) >= ARITHMETIC:
                 cursor.refuse(0)
@@ -163,39 +167,3 @@ def _parse_in(cursor: GrammarCursor, subject: Node) -> Node:
     if isinstance(values, exp.Subquery):
         return make_node(exp.In, this=subject, query=values)
     return make_node(exp.In, this=subject, expressions=values.expressions or [values.this])
-
-
-def _parse_unary(cursor: GrammarCursor) -> Node:
-    operator = cursor.symbol
-    if operator not in _PREFIXES:
-        start = cursor.position
-        node = parse_operand(cursor)
-        if cursor.names is not None and isinstance(name := node.unalias(), exp.Column):
-            cursor.names.operands[start] = range(start, start + 2 * len(name.parts) - 1)
-        return _parse_suffixes(cursor, node) if cursor.symbol in _SUFFIXES else node
-    cursor.advance()
-    cursor.require(cursor.symbol != "INTERVAL" or cursor.peek() == "(")
-    node = _parse_unary(cursor)
-    if operator == "BINARY":
-        return make_node(exp.Cast, this=node, to=exp.DataType(this=exp.DType.BINARY))
-    if operator == "!":
-        return make_node(exp.Paren, this=make_node(exp.Not, this=node))
-    return node if operator == "+" else make_node(exp.Neg if operator == "-" else exp.BitwiseNot, this=node)
-
-
-def _parse_suffixes(cursor: GrammarCursor, node: Node) -> Node:
-    """Consume JSON paths, and a COLLATE that can't apply to a whole sum because a tighter operator follows it."""
-    while True:
-        if arrow := cursor.accept_any(("->", "->>")):
-            node = make_call("json_extract", [node, cursor.literal(STRING, PARAMETER)])
-            node = node if arrow == "->" else make_call("json_unquote", [node])
-        elif cursor.symbol == "COLLATE" and (cursor.peek(2) in ("->", "->>") or LEVELS.get(cursor.peek(2), 0) > SUM):
-            node = _parse_collate(cursor, node)
-        else:
-            return node
-
-
-def _parse_collate(cursor: GrammarCursor, node: Node) -> Node:
-    cursor.expect("COLLATE")
-    name = cursor.name() if cursor.symbol == QUOTED else parse_charset_name(cursor)
-    return make_node(exp.Collate, this=node, expression=name)

@@ -20,13 +20,15 @@ from aurora_mysql.sql.parse.grammar.cursor import (
     is_word,
     make_identifier,
 )
-from aurora_mysql.sql.parse.grammar.data_types import TYPES
-from aurora_mysql.sql.parse.grammar.operators import ARITHMETIC, LEVELS
+from aurora_mysql.sql.parse.grammar.data_types import TYPES, parse_charset_name
+from aurora_mysql.sql.parse.grammar.operators import ARITHMETIC, LEVELS, SUM
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS, INTERVAL_UNITS, word_set
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 _LITERALS = frozenset((INTEGER, NUMBER, BYTES, PARAMETER, STRING))
 _TYPED_LITERALS = {"DATE": exp.DType.DATE, "TIME": exp.DType.TIME, "TIMESTAMP": exp.DType.TIMESTAMPTZ}
+_PREFIXES = word_set("+ - ~ ! BINARY")
+SUFFIXES = word_set("-> ->> COLLATE")
 _QUERY_CONTINUATIONS = word_set("UNION EXCEPT INTERSECT ORDER LIMIT FOR LOCK")
 
 
@@ -79,32 +81,71 @@ def parse_parentheses(cursor: GrammarCursor) -> Node:
 
 
 def parse_operand(cursor: GrammarCursor) -> Node:
-    symbol, following = cursor.symbol, cursor.symbols[cursor.position + 1]
+    """Consume an operand with its prefix and suffix operators."""
+    start = cursor.position
+    symbol, following = cursor.symbol, cursor.symbols[start + 1]
+    if symbol in _PREFIXES:
+        return _parse_prefix_operator(cursor)
     if symbol in _LITERALS:
-        return _parse_adjacent_literals(cursor) if following == STRING else cursor.literal(symbol)
-    if following == "." and is_word(symbol):
-        return _parse_column_or_call(cursor)
-    if symbol == "(":
-        return parse_parentheses(cursor)
-    if symbol in ("NULL", "TRUE", "FALSE"):
+        node = _parse_adjacent_literals(cursor) if following == STRING else cursor.literal(symbol)
+    elif following == "." and is_word(symbol):
+        node = _parse_column_or_call(cursor)
+    elif symbol == "(":
+        node = parse_parentheses(cursor)
+    elif symbol in ("NULL", "TRUE", "FALSE"):
         cursor.advance()
-        return exp.Null() if symbol == "NULL" else exp.Boolean(this=symbol == "TRUE")
-    if symbol in (VARIABLE, "@"):
+        node = exp.Null() if symbol == "NULL" else exp.Boolean(this=symbol == "TRUE")
+    elif symbol in (VARIABLE, "@"):
         node = parse_variable(cursor)
         if cursor.accept(":="):
-            return make_node(exp.PropertyEQ, this=node, expression=cursor.rules.expression(cursor))
-        return node
-    if symbol in ("CASE", "INTERVAL"):
-        return _parse_case(cursor) if symbol == "CASE" else parse_interval(cursor)
-    if following == "(" or symbol == "MATCH":
-        start = cursor.position
-        return cursor.locate(cursor.rules.call(cursor), start)
-    if following in (STRING, BYTES, PARAMETER) and (symbol in _TYPED_LITERALS or symbol[0] == "_"):
-        return _parse_prefixed_literal(cursor)
-    is_type = following == STRING and symbol in TYPES and cursor.is_name
-    if is_type and not (cursor.names and symbol.lower() in cursor.names.variables):
-        return _parse_column_or_cast(cursor)
-    return make_node(exp.Column, this=cursor.name(BARE_FUNCTIONS))
+            node = make_node(exp.PropertyEQ, this=node, expression=cursor.rules.expression(cursor))
+    elif symbol in ("CASE", "INTERVAL"):
+        node = _parse_case(cursor) if symbol == "CASE" else parse_interval(cursor)
+    elif following == "(" or symbol == "MATCH":
+        node = cursor.locate(cursor.rules.call(cursor), start)
+    elif following in (STRING, BYTES, PARAMETER) and (symbol in _TYPED_LITERALS or symbol[0] == "_"):
+        node = _parse_prefixed_literal(cursor)
+    elif following == STRING and _is_type_name(cursor):
+        node = _parse_column_or_cast(cursor)
+    else:
+        node = make_node(exp.Column, this=cursor.name(BARE_FUNCTIONS))
+    if cursor.names is not None and isinstance(name := node.unalias(), exp.Column):
+        cursor.names.operands[start] = range(start, start + 2 * len(name.parts) - 1)
+    return _parse_suffixes(cursor, node) if cursor.symbol in SUFFIXES else node
+
+
+def _parse_prefix_operator(cursor: GrammarCursor) -> Node:
+    operator = cursor.advance().upper()
+    cursor.require(cursor.symbol != "INTERVAL" or cursor.peek() == "(")
+    node = parse_operand(cursor)
+    if operator == "BINARY":
+        return make_node(exp.Cast, this=node, to=exp.DataType(this=exp.DType.BINARY))
+    if operator == "!":
+        return make_node(exp.Paren, this=make_node(exp.Not, this=node))
+    return node if operator == "+" else make_node(exp.Neg if operator == "-" else exp.BitwiseNot, this=node)
+
+
+def _parse_suffixes(cursor: GrammarCursor, node: Node) -> Node:
+    """Consume JSON paths, and a COLLATE that can't apply to a whole sum because a tighter operator follows it."""
+    while True:
+        if arrow := cursor.accept_any(("->", "->>")):
+            node = make_call("json_extract", [node, cursor.literal(STRING, PARAMETER)])
+            node = node if arrow == "->" else make_call("json_unquote", [node])
+        elif cursor.symbol == "COLLATE" and (cursor.peek(2) in ("->", "->>") or LEVELS.get(cursor.peek(2), 0) > SUM):
+            node = parse_collate(cursor, node)
+        else:
+            return node
+
+
+def parse_collate(cursor: GrammarCursor, node: Node) -> Node:
+    cursor.expect("COLLATE")
+    name = cursor.name() if cursor.symbol == QUOTED else parse_charset_name(cursor)
+    return make_node(exp.Collate, this=node, expression=name)
+
+
+def _is_type_name(cursor: GrammarCursor) -> bool:
+    is_variable = cursor.names and cursor.symbol.lower() in cursor.names.variables
+    return cursor.symbol in TYPES and cursor.is_name and not is_variable
 
 
 def _parse_column_or_cast(cursor: GrammarCursor) -> Node:

@@ -24,6 +24,7 @@ from aurora_mysql.sql.parse.grammar.operands import (
     parse_variable,
 )
 from aurora_mysql.sql.parse.grammar.tables import (
+    AFTER_TABLES,
     add_joins,
     parse_alias,
     parse_alias_with_columns,
@@ -95,9 +96,10 @@ def parse_rest_of_query(cursor: GrammarCursor, first: Node) -> Node:
     if cursor.peek(-1) not in ("UPDATE", "MODE") or cursor.peek(-2) not in ("FOR", "SHARE"):
         add_order_and_limit(cursor, query)
         _add_offset(cursor, query)
-    _add_into(cursor, query)
-    _add_locks(cursor, locked)
-    _add_into(cursor, query)
+    if cursor.symbol in ("INTO", "FOR", "LOCK"):
+        _add_into(cursor, query)
+        _add_locks(cursor, locked)
+        _add_into(cursor, query)
     return query
 
 
@@ -190,19 +192,20 @@ def parse_value(cursor: GrammarCursor) -> Node:
 
 def _parse_select(cursor: GrammarCursor) -> Node:
     cursor.expect("SELECT")
-    distinct, modifiers = _parse_select_modifiers(cursor)
+    distinct, modifiers = _parse_select_modifiers(cursor) if cursor.symbol in SELECT_MODIFIERS else (None, None)
     items: list[Node] = [cursor.locate(exp.Star())] if cursor.accept("*") else []
     if not items or cursor.accept(","):
         items += cursor.comma_list(parse_select_item)
     select = make_node(exp.Select, distinct=distinct, expressions=items, limit=None, operation_modifiers=modifiers)
-    _add_into(cursor, select)
+    if cursor.symbol == "INTO":
+        _add_into(cursor, select)
     if cursor.accept("FROM"):
         is_dual = cursor.symbol == "DUAL"
         first = make_node(exp.Table, this=make_identifier(cursor.advance())) if is_dual else parse_table(cursor)
         select.args["from_"] = make_node(exp.From, this=first)
         if modifiers and any(modifier.this == "STRAIGHT_JOIN" for modifier in modifiers):
             FIXED_ORDER.set(first, True)
-        if not is_dual:
+        if not is_dual and cursor.symbol not in AFTER_TABLES:
             add_joins(cursor, select)
     add_where(cursor, select)
     if cursor.symbol not in ("GROUP", "HAVING", "WINDOW"):

@@ -41,7 +41,7 @@ from aurora_mysql.sql.parse.grammar.tables import (
     parse_table,
     parse_table_name,
 )
-from aurora_mysql.sql.parse.meta_keys import IGNORES
+from aurora_mysql.sql.parse.meta_keys import IGNORES, REPLACES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.parse.trees import Node, list_nodes, make_node
@@ -83,6 +83,8 @@ def parse_statement(cursor: GrammarCursor) -> None:
 def _parse_query_or_write(cursor: GrammarCursor) -> Node:
     if cursor.symbol in ("INSERT", "REPLACE"):
         return _parse_insert(cursor)
+    if cursor.symbol == "SELECT":
+        return parse_query(cursor)
     ctes = parse_with_clause(cursor)
     cursor.require(cursor.symbol != "WITH")
     if word := cursor.accept_any(("UPDATE", "DELETE")):
@@ -110,8 +112,7 @@ def parse_setting(cursor: GrammarCursor) -> None:
 def _parse_insert(cursor: GrammarCursor) -> Node:
     replaces = cursor.advance().upper() == "REPLACE"
     cursor.accept_any(("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY"))
-    if not replaces:
-        cursor.accept("IGNORE")
+    ignores = not replaces and cursor.accept("IGNORE")
     cursor.accept("INTO")
     target = parse_table_name(cursor)
     add_partitions(cursor, target)
@@ -130,6 +131,8 @@ def _parse_insert(cursor: GrammarCursor) -> Node:
             cursor.refuse()
         source.args["alias"] = parse_alias_with_columns(cursor, cursor.name())
     insert = make_node(exp.Insert, this=target, expression=source)
+    if replaces or ignores:
+        (REPLACES if replaces else IGNORES).set(insert, True)
     if not replaces and cursor.accept("ON", "DUPLICATE", "KEY", "UPDATE"):
         changes, action = _parse_assignments(cursor), exp.Var(this="UPDATE")
         insert.args["conflict"] = make_node(exp.OnConflict, duplicate=True, expressions=changes, action=action)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.sql.parse.grammar.cursor import INTEGER, STRING, GrammarCursor, is_word
+from aurora_mysql.sql.parse.grammar.cursor import END, INTEGER, STRING, GrammarCursor, is_word
 from aurora_mysql.sql.parse.grammar.data_types import accept_charset, parse_charset_name, parse_column_type
 from aurora_mysql.sql.parse.grammar.expressions import parse_expression
 from aurora_mysql.sql.parse.grammar.operands import make_column, starts_query
@@ -13,6 +13,8 @@ from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 _JOINS = word_set("JOIN INNER CROSS STRAIGHT_JOIN LEFT RIGHT NATURAL")
+#: These most often end the tables of a statement, and spare the tests for aliases, hints and joins.
+AFTER_TABLES = frozenset(("WHERE", "SET", "ORDER", "LIMIT", END))
 
 
 def parse_table_name(cursor: GrammarCursor, max_parts: int = 2) -> Node:
@@ -111,6 +113,8 @@ def _parse_table_or_query(cursor: GrammarCursor) -> tuple[Node, bool]:
         add_alias(cursor, table)
         return table, False
     table = parse_table_name(cursor)
+    if cursor.symbol in AFTER_TABLES:
+        return table, False
     add_partitions(cursor, table)
     add_alias(cursor, table)
     while hint := cursor.accept_any(("USE", "FORCE", "IGNORE")):

@@ -1,1 +1,1 @@
-"""Shortens huge lists and deep nesting before a statement is parsed."""
+"""Rewrites the tokens of a statement before it is parsed, so that its plan is cheaper or serves more statements."""

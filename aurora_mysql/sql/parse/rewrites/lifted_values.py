@@ -7,11 +7,11 @@ that it may be compared with a number, and restores it.
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 
 from aurora_mysql.sql.parse.samples import LONG_UNITS
-from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
-from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement, parse_number_token
+from aurora_mysql.sql.parse.tokens.lexer import parse_number_token
+from aurora_mysql.sql.parse.tokens.rewriter import Change, replace_tokens
+from aurora_mysql.sql.parse.tokens.statement import BoundBytes, Statement
 from aurora_mysql.sql.result import Value
 
 #: The kinds of a lifted hexadecimal literal without and with _binary, and of lifted `BoundBytes`.
@@ -31,39 +31,33 @@ def read_negative(token: str) -> tuple[str, Value] | None:
     return parse_number_token(token[1:]) if token[0] == "-" and token[1:2].isdigit() else None
 
 
-def find_lifted_values(statement: Statement) -> list[tuple[int, int, tuple[str | tuple[str, Value], ...]]]:
-    """Return the first and the last token of each value to lift, and what replaces them."""
+def find_lifted_values(statement: Statement) -> list[Change]:
+    """Return the change that lifts each such value."""
     tokens = statement.tokens
     if statement.sample is None and len(tokens) > _MAX_TOKENS:
         return []
     candidates = [at for at, token in enumerate(tokens) if token[0] in "-0xX" and at not in statement.literals]
     if not candidates:
         return []
-    start = 0 if statement.type in ("INSERT", "UPDATE", "DELETE") else find_outer_clause(tokens, "FROM")
-    found: list[tuple[int, int, tuple[str | tuple[str, Value], ...]]] = []
+    start = 0 if statement.type in ("INSERT", "REPLACE", "UPDATE", "DELETE") else find_outer_clause(tokens, "FROM")
+    found: list[Change] = []
     for at in (at for at in candidates if at and len(tokens[at]) <= _MAX_HEX_CHARS):
         if (negative := read_negative(tokens[at])) is not None:
             # In the select list, the sign of a number that is not compared may decide the type of a column.
             if at > start or tokens[at - 1] in _COMPARISONS:
-                found.append((at, at, ("-", negative)))
+                found.append((at, at + 1, ("-", negative)))
         elif match := _HEX.fullmatch(tokens[at]):
             first = at - (tokens[at - 1][:8].lower() == "_binary")
             if tokens[first - 1][-1] in "=<>(," or tokens[first - 1][:8].upper() in _WORDS_BEFORE_HEX:
                 kind = INTRODUCED_HEX if first < at else BOUND_HEX if isinstance(tokens[at], BoundBytes) else PLAIN_HEX
-                literal = (kind, match[1] or match[2] or "")
-                found.append((first, at, ("UNHEX", "(", literal, ")")))
+                found.append((first, at + 1, ("UNHEX", "(", (kind, match[1] or match[2] or ""), ")")))
     # Thousands of calls would take longer to plan than the constants that they replace.
     return found if statement.sample is not None or len(found) < LONG_UNITS else []
 
 
 def lift_values(statement: Statement) -> Statement:
-    if not (found := find_lifted_values(statement)):
-        return statement
-    rewriter = TokenRewriter(statement.tokens, statement.literals)
-    for first, last, replacement in found:
-        rewriter.replace(first, last + 1, replacement)
-    lifted, literals = rewriter.finish()
-    return replace(statement, tokens=lifted, literals=literals)
+    changes = find_lifted_values(statement)
+    return replace_tokens(statement, changes) if changes else statement
 
 
 def find_outer_clause(tokens: list[str], keyword: str) -> int:

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Container
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from aurora_mysql.sql.parse.rewrites.depth_check import MAX_LEVELS
-from aurora_mysql.sql.parse.tokens.rewriter import Literals, Replacement, TokenRewriter
+from aurora_mysql.sql.parse.tokens.rewriter import Change, Replacement, replace_tokens
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
 #: Shallower nesting is left alone, because the text cache and the row store can serve it.
@@ -55,8 +55,7 @@ class _Folder:
         self._functions = functions
         self._statement, self._tokens, self._literals = statement, statement.tokens, statement.literals
         self._closers: dict[int, int] = {}
-        #: The (start, end, replacement) of each token range to rewrite.
-        self._changes: list[tuple[int, int, list[Replacement]]] = []
+        self._changes: list[Change] = []
         self._levels: list[int] = []
 
     def run(self) -> FoldedStatement | None:
@@ -71,11 +70,8 @@ class _Folder:
                     (self._fold_parentheses if stride == 1 else self._fold_calls)(first, end)
         if not self._changes:
             return None
-        rewriter = TokenRewriter(tokens, self._literals)
-        for change in sorted(self._changes, key=lambda change: change[0]):
-            rewriter.replace(*change)
-        rewritten, literals = rewriter.finish()
-        return FoldedStatement(replace(self._statement, tokens=rewritten, literals=literals), tuple(self._levels))
+        changes = sorted(self._changes, key=lambda change: change[0])
+        return FoldedStatement(replace_tokens(self._statement, changes), tuple(self._levels))
 
     def _run_at(self, index: int, stride: int) -> tuple[int, int]:
         """Return the start and end of the run in which the `stride` tokens at `index` repeat."""
@@ -134,7 +130,7 @@ class _Folder:
             if index not in literals and tokens[index] not in _BETWEEN_LITERALS and index != begin + stride - 1:
                 return 0
             indexes = range(index, min(index + count * stride, len(tokens)), stride)
-            shapes = [_token_shape(literals, tokens, position) for position in indexes]
+            shapes = [self._describe_token(position) for position in indexes]
             count = next((number for number, shape in enumerate(shapes) if shape != shapes[0]), len(shapes))
         return count
 
@@ -146,10 +142,7 @@ class _Folder:
         values = tuple([self._literals[index][1] for index in indexes])
         return (kind, value) if values.count(value) == len(values) else (f"*{kind}", values)
 
-
-def _token_shape(literals: Literals, tokens: list[str], index: int) -> tuple[str, str]:
-    """Return a token's shape. Only integers and strings may vary by level: other literals' types depend on their
-    digits.
-    """
-    kind = literals.get(index, ("",))[0]
-    return kind, "" if kind in ("i", "s") else tokens[index]
+    def _describe_token(self, index: int) -> tuple[str, str]:
+        """Return a token's shape. Only integers and strings may vary: other literals' types depend on their digits."""
+        kind = self._literals.get(index, ("",))[0]
+        return kind, "" if kind in ("i", "s") else self._tokens[index]

@@ -23,6 +23,8 @@ from aurora_mysql.util.redaction import quote_without_source_password
 
 #: An integer that is out of range for every column type.
 _TOO_LARGE: int = 10**MAX_WIDE_DIGITS
+#: A decimal of kind d has at most this many digits on each side of the point.
+_SHORT_DECIMAL_DIGITS = 10
 #: The number of characters of the statement that error 1064 quotes, as in MySQL.
 NEAR_CHARACTERS = 80
 
@@ -43,11 +45,7 @@ def unescape(body: str, quote: str = "'", *, backslash: bool = True) -> str:
     """Return the value of a string literal from its `body`, the text between its quotes."""
     if len(body) > SLICE_CHARS:
         parts = string_slices(body, quote, backslash=backslash)
-        return "".join([_unescape_slice(part, quote, backslash) for part in parts])
-    return _unescape_slice(body, quote, backslash)
-
-
-def _unescape_slice(body: str, quote: str, backslash: bool) -> str:
+        return "".join([unescape(part, quote, backslash=backslash) for part in parts])
     if not backslash or "\\" not in body:
         return body.replace(quote * 2, quote)
     if quote * 2 in body:
@@ -123,7 +121,7 @@ def tokenize(sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = T
         elif kind == "ident":
             value = text[1:-1].replace(text[0] * 2, text[0])
         elif kind == "number":
-            value = _parse_number(text)
+            value = parse_number_token(text)[1]
         elif kind == "raw":
             kind, value = _parse_raw(text, sql, start)
         elif sql.startswith("\\N", start):
@@ -158,25 +156,24 @@ def _parse_raw(text: str, sql: str, start: int) -> tuple[str, bytes | int]:
     return "bit", int(digits or "0", 2)
 
 
-def _parse_number(text: str) -> int | float | Decimal:
-    if "e" in text or "E" in text:
-        return parse_double(text)
-    return Decimal(text) if "." in text else parse_integer(text)
-
-
-def parse_integer(digits: str) -> int:
-    """Parse an integer literal. Values too large for any column are clamped, because converting them is slow."""
-    if len(digits) > MAX_COMPUTED_DIGITS and len(digits.lstrip("0")) > MAX_COMPUTED_DIGITS:
-        return _TOO_LARGE
-    return int(digits[-MAX_COMPUTED_DIGITS:])
-
-
-def parse_double(text: str) -> float:
-    """Parse a literal with an exponent. Raises 1367 on overflow."""
-    value = float(text)
-    if math.isinf(value):
+def parse_number_token(text: str) -> tuple[str, int | float | Decimal]:
+    """Return the kind and the value of a number. Raises 1367 if a double overflows."""
+    if text.isdigit():
+        # Values too large for any column are clamped, because converting them is slow.
+        is_clamped = len(text) > MAX_COMPUTED_DIGITS and len(text.lstrip("0")) > MAX_COMPUTED_DIGITS
+        integer = _TOO_LARGE if is_clamped else int(text[-MAX_COMPUTED_DIGITS:])
+        return "i" if len(text) < 20 and integer < 2**63 else "I", integer
+    if "e" not in text and "E" not in text:
+        return find_decimal_kind(text), Decimal(text)
+    if math.isinf(double := float(text)):
         raise mysql_error(ER.ILLEGAL_VALUE_FOR_TYPE, "double", text)
-    return value
+    return "f", double
+
+
+def find_decimal_kind(text: str) -> str:
+    """Return the kind d or D. Decimals of the same kind can share a plan."""
+    integer, _, fraction = text.partition(".")
+    return "d" if len(integer) <= _SHORT_DECIMAL_DIGITS and len(fraction) <= _SHORT_DECIMAL_DIGITS else "D"
 
 
 def _append(tokens: list[Token], token: Token, sql: str) -> None:

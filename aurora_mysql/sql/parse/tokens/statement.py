@@ -19,7 +19,7 @@ from aurora_mysql.core.types import LongStatement
 from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
-from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
+from aurora_mysql.sql.parse.tokens.lexer import find_decimal_kind, parse_number_token, syntax_error, unescape
 from aurora_mysql.sql.parse.tokens.program_blocks import has_open_block
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher
 from aurora_mysql.sql.parse.tokens.version_comments import read_marker
@@ -33,12 +33,12 @@ _PLAIN_RUN = re.compile(rf"(?:(?:{_PLAIN_TOKEN.pattern})\s*+){{1,500}}")
 _ADJACENT = re.compile(r"\S\S")
 _MERGING = re.compile(r"""[\w$@.'"`]{2}|[-+*/<=>!|&:]{2}""")
 
+#: These operators may start or end an ODBC escape, or start an unterminated string, name or comment.
+_SPECIAL_OPERATORS = frozenset("{}'\"`/")
 _ODBC_ESCAPE = re.compile(r"\{\s*([A-Za-z]+)\b")
 #: The replacements for the start and end of ODBC escapes like ``{d '2024-01-31'}``. Other escapes become parentheses.
 _ODBC_REPLACEMENTS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", ""), "oj": ("", "")}
 
-#: A decimal of kind d has at most this many digits on each side of the point.
-SHORT_DECIMAL_DIGITS = 10
 #: The limit for a statement that is parsed, which takes about `_BYTES_PER_TOKEN` of memory per token. A folded
 #: statement counts as its sample.
 MAX_TOKENS = 3_000_000
@@ -104,9 +104,6 @@ class Statement:
     literals: dict[int, tuple[str, Value]] = field(default_factory=dict)
     type: str = ""
     param_count: int = 0
-    flags: list[str] = field(default_factory=list)
-    row_alias: str = ""
-    row_columns: list[str] = field(default_factory=list)
     bound_positions: frozenset[int] = frozenset()
     rows: TextRows | None = None
     sample: Sample | None = field(default=None, kw_only=True)
@@ -141,30 +138,12 @@ def split(
     """
     statements: list[Statement] = []
     current = Statement("")
-    begin = 0
-    depth = 0
+    source = _Source(sql, version)
     offset, length = 0, len(sql)
     token_end = 0  # The end offset of the last token.
-    escapes: list[str] = []  # The closing tokens of the open ODBC escapes.
     match = make_matcher(sql, backslash=backslash, ansi_quotes=ansi_quotes)
     has_invalid = has_invalid_bytes(sql)
     reads_runs = starts is None and not has_invalid and length <= SLICE_CHARS
-
-    #: Edits to the statement's text, such as for version comment markers and invalid bytes.
-    edits: list[tuple[int, int, str]] = []
-
-    def finish(end: int) -> None:
-        nonlocal current, begin
-        if escapes:
-            raise syntax_error(sql, end)
-        if current.tokens:
-            current.text = (_apply_edits(sql, begin, end, edits) if edits else sql[begin:end]).strip()
-            if edits and is_program_creation(current):
-                current.written = _remove_version_markers(sql, begin, end, edits).strip()
-            statements.append(current)
-        edits.clear()
-        current, begin = Statement(""), end + 1
-
     while offset < length:
         if (text := sql[offset]) in "(,)" and starts is None and 0 < len(current.tokens) <= MAX_TOKENS:
             # Half of all tokens are these, so consume them and one following space without the regex.
@@ -179,15 +158,11 @@ def split(
         kind, text = m.lastgroup, m.group()
         start, offset = offset, m.end()
         if kind == "space" or kind == "comment":
-            if kind == "comment" and text[2] == "+" and _accepts_hints(current):
-                current.hints += ((len(current.tokens), text[3:-2]),)
-                if not isinstance(current.tokens[-1], HintedKeyword):
-                    current.tokens[-1] = keyword = HintedKeyword(current.tokens[-1])
-                    keyword.comment = text[3:-2]
+            if kind == "comment" and text[2] == "+":
+                _add_hint(current, text[3:-2])
             # Later stages scan the text without slicing, so shrink a huge or invalid gap to one space.
             if offset - token_end > SLICE_CHARS or (has_invalid and has_invalid_bytes(text)):
-                joins = edits and edits[-1][1:] == (start, " ")
-                edits.append((edits.pop()[0] if joins else start, offset, " "))
+                source.shrink_gap(start, offset)
             continue
         token_end = offset
         if has_invalid and kind != "string" and has_invalid_bytes(text):
@@ -205,19 +180,15 @@ def split(
                 current.type = text.partition(".")[0].upper()
             # The grammar would read an identifier like 1e as a number.
             tokens.append(f"`{text}`" if text[0].isdigit() else text)
-        elif kind == "ident" and text[0] == '"':
-            tokens.append("`" + text[1:-1].replace('""', '"').replace("`", "``") + "`")
+        elif kind == "ident":
+            tokens.append(text if text[0] == "`" else "`" + text[1:-1].replace('""', '"').replace("`", "``") + "`")
         elif kind == "string":
             value = unescape(text[1:-1], text[0], backslash=backslash)
-            raw = encode_in_slices(value, "surrogateescape") if has_invalid and has_invalid_bytes(value) else None
-            if raw is None:
+            if has_invalid and has_invalid_bytes(value):
+                source.add_bytes(tokens, value, start, offset)
+            else:
                 current.literals[len(tokens)] = ("s", value)
                 tokens.append(text)
-                continue
-            if tokens and tokens[-1].lower() == "_binary":
-                tokens.pop()
-            tokens.append(_hexadecimal(raw))
-            edits.append((start, offset, tokens[-1]))
         elif kind == "number":
             current.literals[len(tokens)] = parse_number_token(text)
             tokens.append(text)
@@ -225,41 +196,95 @@ def split(
             current.literals[len(tokens)] = ("p", None)
             current.param_count += 1
             tokens.append(text)
-        elif kind == "end":
-            if current.type == "CREATE" and names_program(tokens) and has_open_block(tokens):
-                tokens.append(text)
-            else:
-                finish(start)
-        elif kind == "open":
-            is_executed, offset = read_marker(sql, start, version)
-            if not is_executed:
-                end = sql.find("*/", offset)
-                offset = length if end < 0 else end + 2
-            else:
-                depth += 1
-            edits.append((start, offset, " " * (offset - start)))
-        elif (escape := text == "{" and _ODBC_ESCAPE.match(sql, start)) or (text == "}" and escapes):
-            if escape:
-                offset, (replacement, closing) = escape.end(), _ODBC_REPLACEMENTS.get(escape[1].lower(), ("(", ")"))
-                escapes.append(closing)
-            else:
-                replacement = escapes.pop()
-            tokens += [replacement] if replacement else []
-            edits.append((start, offset, f"{replacement} "))
-        elif kind == "close" and depth:
-            depth -= 1
-            edits.append((start, offset, " " * (offset - start)))
-        else:
-            if text in "'\"`" or (text == "/" and sql.startswith("/*", start)):
-                raise syntax_error(sql, start)
-            if kind == "raw" and text[0] in "xX" and len(text) % 2 == 0:
-                # x'...' requires an even number of digits.
-                raise syntax_error(sql, start)
-            if text == "(" and not tokens:
-                current.type = "("
+        elif kind == "op" and tokens and text not in _SPECIAL_OPERATORS:
             tokens.append(text)
-    finish(length)
-    return statements
+        elif kind == "end" and not (is_program_creation(current) and has_open_block(tokens)):
+            statements += source.finish(current, start)
+            current = Statement("")
+        else:
+            offset = source.read_rare_token(current, kind, text, start)
+    return statements + source.finish(current, length)
+
+
+@dataclass(slots=True)
+class _Source:
+    """The text that :func:`split` reads. It handles the tokens that change the text of their statement."""
+
+    sql: str
+    version: EngineVersion
+    #: The offset of the current statement.
+    begin: int = 0
+    open_version_comments: int = 0
+    #: The closing tokens of the open ODBC escapes.
+    escapes: list[str] = field(default_factory=list)
+    #: The start, the end and the replacement of each edit to the current statement's text.
+    edits: list[tuple[int, int, str]] = field(default_factory=list)
+
+    def shrink_gap(self, start: int, end: int) -> None:
+        is_continued = self.edits and self.edits[-1][1:] == (start, " ")
+        self.edits.append((self.edits.pop()[0] if is_continued else start, end, " "))
+
+    def add_bytes(self, tokens: list[str], value: str, start: int, end: int) -> None:
+        """Add a string with invalid bytes as a hexadecimal literal."""
+        if tokens and tokens[-1].lower() == "_binary":
+            tokens.pop()
+        tokens.append(_hexadecimal(encode_in_slices(value, "surrogateescape")))
+        self.edits.append((start, end, tokens[-1]))
+
+    def read_rare_token(self, statement: Statement, kind: str, text: str, start: int) -> int:
+        """Read a token that may be invalid, or may delimit a version comment or an ODBC escape. Return its end."""
+        sql, end = self.sql, start + len(text)
+        if kind == "open":
+            is_executed, end = read_marker(sql, start, self.version)
+            self.open_version_comments += is_executed
+            if not is_executed:
+                end = len(sql) if (close := sql.find("*/", end)) < 0 else close + 2
+            self.edits.append((start, end, " " * (end - start)))
+        elif kind == "close" and self.open_version_comments:
+            self.open_version_comments -= 1
+            self.edits.append((start, end, "  "))
+        elif (escape := text == "{" and _ODBC_ESCAPE.match(sql, start)) or (text == "}" and self.escapes):
+            if escape:
+                end, (replacement, closing) = escape.end(), _ODBC_REPLACEMENTS.get(escape[1].lower(), ("(", ")"))
+                self.escapes.append(closing)
+            else:
+                replacement = self.escapes.pop()
+            statement.tokens += [replacement] if replacement else []
+            self.edits.append((start, end, f"{replacement} "))
+        else:
+            has_odd_digits = kind == "raw" and text[0] in "xX" and len(text) % 2 == 0
+            if has_odd_digits or text in "'\"`" or sql.startswith("/*", start):
+                raise syntax_error(sql, start)
+            if text == "(" and not statement.tokens:
+                statement.type = "("
+            statement.tokens.append(text)
+        return end
+
+    def finish(self, statement: Statement, end: int) -> list[Statement]:
+        """Give the current statement its text, which stops at `end`. Return the statement unless it is empty."""
+        if self.escapes:
+            raise syntax_error(self.sql, end)
+        statement.text = (self._apply_edits(end) if self.edits else self.sql[self.begin : end]).strip()
+        if self.edits and is_program_creation(statement):
+            statement.written = self._apply_edits(end, shrinks_markers=True).strip()
+        self.edits.clear()
+        self.begin = end + 1
+        return [statement] if statement.tokens else []
+
+    def _apply_edits(self, end: int, *, shrinks_markers: bool = False) -> str:
+        """Return the edited text. `shrinks_markers` leaves at most one space for the marker of a version comment."""
+        sql, begin = self.sql, self.begin
+        parts, before = [], " "
+        for first, last, replacement in self.edits:
+            parts.append(sql[begin:first])
+            before, begin = parts[-1][-1:] or before, last
+            if shrinks_markers and sql.startswith(("/*!", "*/"), first):
+                # MySQL adds a space only at the end of a comment, even if the tokens around its start then merge.
+                needs_space = _ADJACENT if sql[first] == "*" else _MERGING
+                replacement = " " if needs_space.fullmatch(before + sql[last : last + 1]) else ""
+            parts.append(replacement)
+            before = replacement[-1:] or before
+        return "".join((*parts, sql[begin:end]))
 
 
 def _may_fold_to_limit(statement: Statement) -> bool:
@@ -271,11 +296,15 @@ def _may_fold_to_limit(statement: Statement) -> bool:
     )
 
 
-def _accepts_hints(statement: Statement) -> bool:
-    """Return True if a hint comment counts after the statement's last token."""
+def _add_hint(statement: Statement, comment: str) -> None:
+    """Record a hint comment, if it counts after the statement's last token."""
     tokens = statement.tokens
-    has_room = bool(tokens) and len(statement.hints) < _MAX_HINT_COMMENTS
-    return has_room and tokens[-1][:8].upper() in ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE")
+    has_room = tokens and len(statement.hints) < _MAX_HINT_COMMENTS
+    if has_room and tokens[-1][:8].upper() in ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE"):
+        statement.hints += ((len(tokens), comment),)
+        if not isinstance(tokens[-1], HintedKeyword):
+            tokens[-1] = keyword = HintedKeyword(tokens[-1])
+            keyword.comment = comment
 
 
 _PROGRAMS = frozenset(("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))
@@ -289,30 +318,6 @@ def names_program(tokens: list[str]) -> bool:
 
 def is_program_creation(statement: Statement) -> bool:
     return statement.type == "CREATE" and names_program(statement.tokens)
-
-
-def _apply_edits(sql: str, begin: int, end: int, spans: list[tuple[int, int, str]]) -> str:
-    """Return ``sql[begin:end]`` with each (start, end, replacement) of `spans` applied."""
-    parts = []
-    for first, last, replacement in spans:
-        parts += [sql[begin:first], replacement]
-        begin = last
-    return "".join((*parts, sql[begin:end]))
-
-
-def _remove_version_markers(sql: str, begin: int, end: int, spans: list[tuple[int, int, str]]) -> str:
-    """Apply `spans` like :func:`_apply_edits`, but leave at most one space for the marker of a version comment."""
-    parts, before = [], " "
-    for first, last, replacement in spans:
-        parts.append(sql[begin:first])
-        before, begin = parts[-1][-1:] or before, last
-        if sql.startswith(("/*!", "*/"), first):
-            # MySQL adds a space only at the end of a comment, even if the tokens around its start then merge.
-            needs_space = _ADJACENT if sql[first] == "*" else _MERGING
-            replacement = " " if needs_space.fullmatch(before + sql[last : last + 1]) else ""
-        parts.append(replacement)
-        before = replacement[-1:] or before
-    return "".join((*parts, sql[begin:end]))
 
 
 def _slices(text: str, start: int = 0) -> Iterator[str]:
@@ -350,21 +355,6 @@ def _format_invalid_bytes(text: str) -> str:
     return match.group().encode("utf-8", "surrogateescape").hex().upper()
 
 
-def parse_number_token(text: str) -> tuple[str, Value]:
-    if text.isdigit():
-        value = parse_integer(text)
-        return ("i" if len(text) < 20 and value < 2**63 else "I", value)
-    if "e" in text or "E" in text:
-        return ("f", parse_double(text))
-    return (find_decimal_kind(text), Decimal(text))
-
-
-def find_decimal_kind(text: str) -> str:
-    """Return the kind d or D. Decimals of the same kind can share a plan."""
-    integer, _, fraction = text.partition(".")
-    return "d" if len(integer) <= SHORT_DECIMAL_DIGITS and len(fraction) <= SHORT_DECIMAL_DIGITS else "D"
-
-
 def double_text(value: float) -> str:
     """Format a DOUBLE literal. It always has an exponent, because it would otherwise be read as a DECIMAL."""
     if math.isinf(value):
@@ -380,10 +370,8 @@ def to_literal(value: Value) -> tuple[str, Value, str]:
     """
     if value is None:
         return ("", None, "NULL")
-    if isinstance(value, bool):
-        return ("i", int(value), str(int(value)))
-    if isinstance(value, int):
-        return ("i" if 0 <= value < 2**63 else "", value, str(value))
+    if isinstance(value, int):  # This includes True and False.
+        return ("i" if 0 <= value < 2**63 else "", int(value), str(int(value)))
     if isinstance(value, float):
         return ("f" if value >= 0 else "", value, double_text(value))
     if isinstance(value, Decimal):

@@ -109,3 +109,11 @@ def test_invalid_syntax_raises_mysql_error(sql: str) -> None:
     with pytest.raises(MySQLError) as caught:
         parse_fingerprint(parameterize(statement), statement.text)
     assert caught.value.errno in (1064, 1235)
+
+
+@pytest.mark.parametrize("alias", ["1", "'new'", "new (2)"])
+def test_a_literal_is_no_alias_of_the_inserted_row(alias: str) -> None:
+    statement = split(f"INSERT INTO t VALUES (7, 8) AS {alias} ON DUPLICATE KEY UPDATE a = a")[0]
+    with pytest.raises(MySQLError) as caught:
+        parse_fingerprint(parameterize(statement), statement.text)
+    assert caught.value.errno == 1064

@@ -14,7 +14,7 @@ from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.grammar.statements import build_tree, check_text, make_cursor
 from aurora_mysql.sql.parse.lenient_parser import parse_leniently
 from aurora_mysql.sql.parse.meta_keys import INTO_NAMES, PARAM
-from aurora_mysql.sql.parse.parser import ParsedFingerprint, parse_fingerprint, parse_one_mysql
+from aurora_mysql.sql.parse.parser import parse_fingerprint, parse_one_mysql
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.parse.trees import link_tree
 from tests.rig import golden
@@ -60,7 +60,7 @@ def build(sql: str) -> exp.Expression:
     return tree
 
 
-def parse(sql: str) -> ParsedFingerprint:
+def parse(sql: str) -> tuple[exp.Expression, set[int]]:
     return parse_fingerprint(parameterize(split(sql)[0]), sql)
 
 

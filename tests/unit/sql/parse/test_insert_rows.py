@@ -12,7 +12,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_rows, try_read_token_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
-from aurora_mysql.sql.parse.tokens.rewriter import TokenRewriter
+from aurora_mysql.sql.parse.tokens.rewriter import replace_tokens
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
@@ -64,9 +64,7 @@ def split_rows(statement: Statement) -> Iterator[Statement]:
     for end, token in enumerate(tokens[first:], first + 1):
         depth += (token == "(") - (token == ")")
         if token == ")" and not depth:
-            rewriter = TokenRewriter(tokens[:end], statement.literals)
-            rewriter.replace(first, start, ())
-            yield Statement("", *rewriter.finish(), statement.type)
+            yield replace_tokens(statement, [(first, start, ()), (end, len(tokens), ())])
             start = end + 1
             if tokens[end:start] != [","]:
                 return
