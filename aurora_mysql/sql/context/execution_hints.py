@@ -1,6 +1,6 @@
 """Apply the optimizer hints that concern a statement's execution: SET_VAR and MAX_EXECUTION_TIME.
 
-`bind/optimizer_hints.py` resolves those about its plan. As in MySQL, a hint that can't be followed gives a warning and
+`bind/hints.py` resolves those about its plan. As in MySQL, a hint that can't be followed gives a warning and
 never an error.
 """
 

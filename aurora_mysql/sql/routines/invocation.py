@@ -45,8 +45,8 @@ from aurora_mysql.sql.routines.value_rules import (
     is_from_select_list,
 )
 from aurora_mysql.sql.routines.variables import Variables, fetch_rows
-from aurora_mysql.sql.type_rules.literals import is_true
 from aurora_mysql.sql.type_rules.result_coercion import format_temporal
+from aurora_mysql.sql.type_rules.truth import is_true
 
 #: Limits the memory that one session's cursor can use.
 _MAX_CURSOR_ROWS = 1_000_000

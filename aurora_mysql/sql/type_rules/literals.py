@@ -1,4 +1,4 @@
-"""The types of values, their truth, and the conversion of a literal to the type that it is compared with."""
+"""The types of values, and the conversion of a literal to the type that it is compared with."""
 
 from __future__ import annotations
 
@@ -172,10 +172,3 @@ def read_number(text: str) -> tuple[SqlType, int | float | str]:
         return wide(int_digits + scale, scale), text
     may_carry = len(fraction) > scale and not fraction[:scale].strip("9")  # when it is rounded to `scale`
     return types.decimal(int_digits + may_carry + scale, scale), text
-
-
-def is_true(value: Value) -> bool:
-    """Return True if `value` is neither NULL nor zero. A string counts as the number that it starts with."""
-    if isinstance(value, str | bytes):
-        return leading_number(value if isinstance(value, str) else value.decode("utf-8", "replace"))[0] != 0
-    return bool(value)

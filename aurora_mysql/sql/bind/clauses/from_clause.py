@@ -16,8 +16,8 @@ from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.comparisons import compare
 from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.hints import JOIN_ORDER, bind_index_hints
 from aurora_mysql.sql.bind.metadata import define_result_column
-from aurora_mysql.sql.bind.optimizer_hints import JOIN_ORDER, bind_index_hints
 from aurora_mysql.sql.bind.output import FILLED, list_column_names, make_derived_table
 from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.scope import JoinCondition, Scope, record_column_read, split_name

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
+from collections.abc import Sequence
 from functools import partial
 
 from sqlglot import exp
@@ -137,14 +138,24 @@ def _build_name(context: RowContext, e: FunctionCall) -> Expr:
     return build_date_format(context, e.type, e.args[0], make_constant("%M"))
 
 
-@lowers_call("dayname", "monthname")
-def _lower_name(call: SqlCall) -> str:
-    is_day = call.name == "dayname"
-    date = as_calendar_datetime(call.args[0]) if is_day else day_in_month_sql(call)
-    if (locale := call.builder.settings.lc_time_names) == DEFAULT_LOCALE:
-        return f"{call.name}({date})"
-    names = get_locale(locale).days if is_day else get_locale(locale).months
-    return f"list_extract([{', '.join(map(text_literal, names))}], {'isodow' if is_day else 'month'}({date}))"
+@lowers_call("dayname")
+def _lower_dayname(call: SqlCall) -> str:
+    date = as_calendar_datetime(call.args[0])
+    if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
+        return _write_name(get_locale(locale).days, f"isodow({date})")
+    return f"dayname({date})"
+
+
+@lowers_call("monthname")
+def _lower_monthname(call: SqlCall) -> str:
+    date = day_in_month_sql(call)
+    if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
+        return _write_name(get_locale(locale).months, f"month({date})")
+    return f"monthname({date})"
+
+
+def _write_name(names: Sequence[str], number: str) -> str:
+    return f"list_extract([{', '.join(map(text_literal, names))}], {number})"
 
 
 special("get_format", arity=2, max_length=unbounded_length, is_keyword=True)
@@ -203,13 +214,15 @@ def _build_str_to_date(_: RowContext, e: FunctionCall) -> Expr:
 
 def write_str_to_date(value: str, pattern: str, slow: str) -> str:
     """Lower STR_TO_DATE() with a literal, all-numeric format that includes year, month and day."""
+    if (translated := _find_strftime_pattern(pattern)) is None:
+        return slow
     codes = re.findall(r"%(.)", pattern)
     separators = re.sub(r"%.", "", pattern)
     is_numeric = set(codes) <= set("YmdHis") and len(set(codes)) == len(codes) and {"Y", "m", "d"} <= set(codes)
     if not is_numeric or not re.fullmatch(r"[-/:. T]*", separators) or not duckdb_forms.may_repeat(value):
         return slow
     syntax = re.sub(r"%(.)", lambda code: "[0-9]{4}" if code[1] == "Y" else "[0-9]{2}", pattern.replace(".", "[.]"))
-    parsed = f"try_strptime({value}, '{_find_strftime_pattern(pattern)}')"
+    parsed = f"try_strptime({value}, '{translated}')"
     is_valid = f"regexp_full_match({value}, '{syntax}') AND year({parsed}) > 0"
     return f"COALESCE(CASE WHEN {is_valid} THEN {parsed} END, {slow})"
 

@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
-from aurora_mysql.sql.bind.optimizer_hints import resolve_hints, unknown_key
+from aurora_mysql.sql.bind.hints import resolve_hints, unknown_key
 from aurora_mysql.sql.bind.output import EXACT, RETURNED
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges

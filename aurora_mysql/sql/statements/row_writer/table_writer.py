@@ -36,7 +36,7 @@ from aurora_mysql.sql.statements.row_expressions.stored_expressions import (
     parse_stored_expression,
 )
 from aurora_mysql.sql.statements.row_writer.postgresql_columns import list_conditions
-from aurora_mysql.sql.type_rules.literals import is_true
+from aurora_mysql.sql.type_rules.truth import is_true
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
 IGNORABLE = frozenset(

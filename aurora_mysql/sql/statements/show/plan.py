@@ -27,7 +27,7 @@ from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.statements.show.scan import ListRows, Scan
 from aurora_mysql.sql.statements.show.system_table_builders import Heading, text
-from aurora_mysql.sql.type_rules.literals import is_true
+from aurora_mysql.sql.type_rules.truth import is_true
 from aurora_mysql.sql.udf.like import LikePattern
 from aurora_mysql.util.memoize import bounded_cache
 

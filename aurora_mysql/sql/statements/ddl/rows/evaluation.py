@@ -21,7 +21,7 @@ from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.populate import open_scratch_table
-from aurora_mysql.sql.type_rules.literals import is_true
+from aurora_mysql.sql.type_rules.truth import is_true
 
 _ROW_NUMBER = "#n"
 
