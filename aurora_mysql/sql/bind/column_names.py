@@ -12,6 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.scope import split_name
+from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH, ColumnNameTemplate, Spelling
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
@@ -20,6 +21,7 @@ from aurora_mysql.sql.result import Value
 
 _NAMED = (exp.Column, exp.Literal, exp.Null)
 _WITHOUT_QUERIES = frozenset((*_NAMED, exp.Identifier, exp.TableAlias))
+_CLAUSES = "expressions", "from_", "joins", "where", "group", "having", "windows", "order", "limit", "offset"
 _HEX_START = re.compile("0x|[xX]'")
 _PARENS_AND_SPACE = "() \t\r\n"
 
@@ -77,7 +79,7 @@ class ColumnNames:
             node = node.expression
         if isinstance(node, exp.Literal) and node.is_string:
             return str(node.this)
-        if isinstance(node, exp.Anonymous) and str(node.this).upper() == "NAME_CONST" and len(node.expressions) == 2:
+        if call_name(node) == "name_const" and len(node.expressions) == 2:
             return str(node.expressions[0].name)
         if isinstance(node, exp.Concat) and isinstance(node.expressions[0], exp.Literal):
             # Adjacent strings ('a' 'b') are named by the first.
@@ -91,9 +93,7 @@ class ColumnNames:
     def template_of(self, select: exp.Expression, position: int, node: exp.Expression) -> ColumnNameTemplate | None:
         """Return a template of the item's column name for any literal values, or None if there is none."""
         node = named_part(node)
-        if isinstance(node, exp.Introducer | exp.Concat):
-            return None
-        if isinstance(node, exp.Anonymous) and str(node.this).upper() == "NAME_CONST":
+        if isinstance(node, exp.Introducer | exp.Concat) or call_name(node) == "name_const":
             return None
         spans = self._spans.get(id(select))
         if spans is None or self._literals is None:
@@ -193,24 +193,14 @@ def _selects_in_text_order(node: exp.Expression) -> list[exp.Expression]:
         current = stack.pop()
         if type(current) in _WITHOUT_QUERIES:
             continue
+        if isinstance(ctes := current.args.get("with_"), exp.Expression):
+            # The keyword of a CTE's SELECT comes before that of the statement it belongs to.
+            selects += _selects_in_text_order(ctes)
         if isinstance(current, exp.Select):
             selects.append(current)
-        children: list[exp.Expression] = []
-        first = current.args.get("with_")
-        if isinstance(first, exp.Expression) and isinstance(current, exp.Select):
-            # The keyword of a CTE's SELECT comes before that of the statement it belongs to.
-            selects.pop()
-            selects += _selects_in_text_order(first)
-            selects.append(current)
-        elif isinstance(first, exp.Expression):
-            children.append(first)
-        order = ("expressions", "from_", "joins", "where", "group", "having", "windows", "order", "limit", "offset")
-        keys = order if isinstance(current, exp.Select) else current.args
-        for key in keys:
+        for key in reversed(_CLAUSES if isinstance(current, exp.Select) else current.args):
             value = current.args.get(key)
-            if type(value) is list:
-                children += [child for child in value if isinstance(child, exp.Expression)]
-            elif value is not first and isinstance(value, exp.Expression):
-                children.append(value)
-        stack.extend(reversed(children))
+            for child in reversed(value) if type(value) is list else (value,):
+                if child is not ctes and isinstance(child, exp.Expression):
+                    stack.append(child)
     return selects

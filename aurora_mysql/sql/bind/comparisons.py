@@ -6,9 +6,8 @@ from sqlglot import exp
 
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bound_tree.comparisons import Comparer
 from aurora_mysql.sql.bound_tree.expressions import Expr
-from aurora_mysql.sql.type_rules.collations import common_collation
+from aurora_mysql.sql.type_rules.collations import comparison_collation
 from aurora_mysql.sql.type_rules.typed import Typed
 
 COMPARISONS: dict[type, ComparisonOperator] = {
@@ -22,10 +21,6 @@ COMPARISONS: dict[type, ComparisonOperator] = {
 }
 
 
-def make_comparer(context: BindContext) -> Comparer:
-    return Comparer(context.settings, context.is_in_condition)
-
-
 def check_comparison(
     context: BindContext, operator: ComparisonOperator, a: Typed, c: Typed, *, is_listed: bool = False
 ) -> None:
@@ -34,16 +29,17 @@ def check_comparison(
         return
     kinds = {a.type.kind, c.type.kind}
     if kinds == {"string"} or ("null" in kinds and (a.type.conflict or c.type.conflict)):
-        common_collation(a, c, operator, context.settings.collation_connection)
+        comparison_collation((a, c), operator, context.settings.collation_connection)
     for e, other in ((a, c.type), (c, a.type)):
         is_text = e.type.kind == "string"
         if (other.temporal and e.type.numeric) or (other.kind == "wide" and is_text):
             context.pin(e)
         elif other.temporal and is_text and e.constant is not None:
-            make_comparer(context).describe_temporal_literal(e, other, is_listed).convert(e.value)
+            context.comparer.describe_temporal_literal(e, other, is_listed).convert(e.value)
 
 
 def compare(context: BindContext, operator: ComparisonOperator, a: Expr, c: Expr, *, is_listed: bool = False) -> Expr:
     """Return ``a operator c``. It `is_listed` within IN, BETWEEN and CASE. Raises 1267 and 1525."""
-    check_comparison(context, operator, a, c, is_listed=is_listed)
-    return make_comparer(context).compare(operator, a, c, is_listed=is_listed)
+    if not a.type.kind == c.type.kind == "string":  # The comparer checks the collations itself.
+        check_comparison(context, operator, a, c, is_listed=is_listed)
+    return context.comparer.compare(operator, a, c, is_listed=is_listed)

@@ -6,11 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Literal
 
-from sqlglot import exp
-
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bound_tree.comparisons import Comparer
 from aurora_mysql.sql.bound_tree.effects import RowCall, SessionCall, SystemTableUse
 from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.context.plan import PlanContext
@@ -64,27 +62,22 @@ class BindContext:
     has_set_operation: bool = False
     #: The statement may copy a TIMESTAMP to another one, so its derived tables must pass on instants.
     copies_instants: bool = False
-    #: The condition of WHERE, ON or HAVING is being bound.
-    is_in_condition: bool = False
     #: An outer join, a total or an aggregate without rows may give NULL for a NOT NULL column.
     has_null_rows: bool = False
 
     def __post_init__(self) -> None:
         self.settings = self.plan_ctx.settings
+        self.warn_extension = self.plan_ctx.warn_extension
+        self.pin_literals = self.plan_ctx.pin_literals
+        #: Builds the comparisons of the clause that is being bound.
+        self.comparer = Comparer(self.settings)
         self._repetitions = 0
-
-    def warn_extension(self, error: MySQLError) -> None:
-        """Make each execution warn with the `error` that MySQL raises for a form that runs here."""
-        self.plan_ctx.warn_extension(error)
 
     def check_repetitions(self) -> None:
         """Count a syntax node that is bound again. Raises 1436 for too many, because nesting multiplies them."""
         self._repetitions += 1
         if self._repetitions > _MAX_REPETITIONS:
             raise stack_overrun_error()
-
-    def pin_literals(self, node: exp.Expression) -> None:
-        self.plan_ctx.pin_literals(node)
 
     def pin(self, e: Typed) -> Value:
         """Return the value of a literal and make the plan depend on it. Return None if `e` is not a literal."""

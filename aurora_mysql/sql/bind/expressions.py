@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 
 from sqlglot import exp
 
@@ -16,16 +17,16 @@ from aurora_mysql.sql.bind.grouped_values import find_grouped
 from aurora_mysql.sql.bind.operations import like, predicates, variables  # noqa: F401
 from aurora_mysql.sql.bind.operations.aggregates import bind_aggregate
 from aurora_mysql.sql.bind.operations.casts import bind_column_coercion
-from aurora_mysql.sql.bind.operations.into_targets import bind_target_read
 from aurora_mysql.sql.bind.operations.operators import bind_arithmetic
 from aurora_mysql.sql.bind.operations.stored_functions import bind_stored_call
 from aurora_mysql.sql.bind.operations.subqueries import bind_exists
+from aurora_mysql.sql.bind.operations.variables import bind_target_read
 from aurora_mysql.sql.bind.operations.windows import bind_window
-from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
-from aurora_mysql.sql.bind.rules import RULES, binds
+from aurora_mysql.sql.bind.protocols import RULES, Binder, QueryBinder, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bind.string_mixes import find_literal_mix, find_refused_mix
+from aurora_mysql.sql.bound_tree.comparisons import Comparer
 from aurora_mysql.sql.bound_tree.conversions import make_condition
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase
@@ -78,8 +79,8 @@ class ExpressionBinder:
         context = self.context
         if operands[0].type.literal_charset and (conflict := find_literal_mix(e)):
             context.warn_extension(conflict)
-        is_numeric = e.operation in _NUMERIC_OPERATIONS or get_properties(e.operation).refuses_geometry
-        if is_numeric and any([one.type.is_geometry for one in operands]):
+        has_geometry = any(map(attrgetter("type.is_geometry"), operands))
+        if has_geometry and (e.operation in _NUMERIC_OPERATIONS or get_properties(e.operation).refuses_geometry):
             context.warn_extension(mysql_error(ER.WRONG_ARGUMENTS, _SYMBOLS.get(e.operation, e.operation)))
         may_mix = (context.may_mix_strings or e.type.conflict) and len(operands) > 1
         if may_mix and (error := find_refused_mix(e, context.settings.character_set_connection)):
@@ -89,10 +90,10 @@ class ExpressionBinder:
 
     def bind_condition(self, node: exp.Expression, scope: Scope) -> Expr:
         """Bind the condition of WHERE, ON or HAVING as a truth value."""
-        was_in_condition = self.context.is_in_condition
-        self.context.is_in_condition = True
+        outer = self.context.comparer
+        self.context.comparer = Comparer(outer.settings, is_in_condition=True)
         e = self.bind(node, scope)
-        self.context.is_in_condition = was_in_condition
+        self.context.comparer = outer
         return make_condition(e)
 
     def bind_builtin(self, name: str, args: Sequence[Expr]) -> Expr:

@@ -1,17 +1,27 @@
-"""Derives the metadata of a query's output columns."""
+"""Derives the metadata of a query's output columns, from select items that are trimmed to what decides their lengths.
+
+A cached plan keeps the trimmed item, because ``CONCAT(name, 'x')`` and ``CONCAT(name, 'xyz')`` share a plan but not a
+length. The item must therefore not keep subqueries or long literals alive.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bind.scope import Grouping
-from aurora_mysql.sql.bind.trimmed_items import ItemTrimmer
-from aurora_mysql.sql.bound_tree.expressions import Expr
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import MAX_KEPT_CHARS, BoundLiteral, Expr, Unsupported
+from aurora_mysql.sql.bound_tree.groups import BoundWindow, GroupConcat, GroupKey
+from aurora_mysql.sql.bound_tree.operators import BoundCase, BoundCast, IntegerRangeCheck
+from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.bound_tree.relations import ColumnOrigin
+from aurora_mysql.sql.bound_tree.subqueries import Subquery
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import (
     AUTO_INCREMENT,
@@ -25,27 +35,32 @@ from aurora_mysql.sql.result_types import (
     table_column,
 )
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.lengths import Lengths, TrimmedItem
+from aurora_mysql.sql.type_rules.lengths import DEFAULT_RULES, Lengths, TrimmedItem
+from aurora_mysql.sql.type_rules.nullability import is_nullable
 from aurora_mysql.sql.type_rules.result_columns import ItemSizer, define_column
 from aurora_mysql.sql.type_rules.stored_columns import choose_column_type
+from aurora_mysql.sql.type_rules.typed import MISSING
 
 _TYPE_NULL, _TYPE_BLOB, _TYPE_STRING = 6, 252, 254
 #: The flags that a column loses in a temporary table.
 _KEY_FLAGS = PRI_KEY | UNIQUE_KEY | MULTIPLE_KEY | PART_KEY | AUTO_INCREMENT
 #: A column of a longer set operation is described by its longest branch.
 _MAX_UNION_ITEMS = 64
+_UNKNOWN = TrimmedItem("unknown", types.STRING)
+#: The most nodes of one select item that are kept. The length of the rest is unknown.
+_MAX_NODES = 256
 
 
 def set_origin(out: OutputColumn, e: Expr, group: Grouping | None, *, is_materialized: bool) -> None:
     """Record how the select item `e` is computed. With `is_materialized`, MySQL reads it from a temporary table."""
-    value, nullable = ItemTrimmer(has_null_rows=group is not None and (group.implicit or group.rollup)).trim(e)
-    out.nullable = nullable or (group is not None and group.rollup and value.operation != "count")
+    value = _ItemTrimmer(has_null_rows=group is not None and (group.implicit or group.rollup)).trim(e)
+    out.nullable = value.nullable or (group is not None and group.rollup and value.operation != "count")
     source = None if out.column is None or out.table is None else (out.column, out.table)
     inner = e.origin.computed_by if e.origin is not None and value.operation == "derived" else None
     if inner is not None and inner.is_complete:
         assert e.origin is not None and e.origin.relation is not None
         source, is_materialized = inner.source, is_materialized or inner.is_materialized
-        out.alias = e.origin.relation.shown_alias
+        out.alias = e.origin.relation.written_alias or e.origin.relation.alias
     out.origin = ColumnOrigin(
         value, out.nullable, source=source, is_materialized=is_materialized, is_explicit=e.explicit
     )
@@ -115,3 +130,70 @@ def _define_computed(out: OutputColumn) -> ResultColumn:
     if out.drops_enum_index:
         result.members = ()
     return result
+
+
+class _ItemTrimmer:
+    """Trims one select item. With `has_null_rows`, any column may be NULL, as in a ROLLUP row."""
+
+    def __init__(self, *, has_null_rows: bool) -> None:
+        self._has_null_rows, self._remaining = has_null_rows, _MAX_NODES
+
+    def trim(self, e: Expr) -> TrimmedItem:
+        """Return `e` without the parts that don't matter. A column that a query computes becomes "derived"."""
+        while e.operation in ("", "outer_item") or isinstance(e, Unsupported):
+            e = e.args[0]
+        self._remaining -= 1
+        if self._remaining < 0:
+            return _UNKNOWN
+        if (column := e.origin) is not None and e.operation in ("column", "grouped_column"):
+            is_outer = self._has_null_rows or column.relation is None or column.relation.nullable
+            if (origin := column.computed_by) is not None:
+                return TrimmedItem("derived", e.type, (origin.value,), nullable=is_outer or origin.nullable)
+            return TrimmedItem("column", e.type, nullable=is_outer or column.column is None or column.column.nullable)
+        if isinstance(e, BoundLiteral):
+            return _trim_literal(e)
+        if isinstance(e, GroupKey | IntegerRangeCheck):
+            return self.trim(e.args[0])
+        if isinstance(e, GroupConcat):
+            return TrimmedItem(e.operation, e.type, chars=e.max_bytes)
+        return _trim_subquery(e) if isinstance(e, Subquery) else self._trim_operation(e)
+
+    def _trim_operation(self, e: Expr) -> TrimmedItem:
+        name, t = e.operation, e.type
+        operands = (
+            e.results if isinstance(e, BoundCase) else e.args[: e.width] if isinstance(e, BoundWindow) else e.operands
+        )
+        rules = FUNCTIONS.get(name, DEFAULT_RULES)
+        if len(operands) > self._remaining:
+            return TrimmedItem(name, t, rules=rules) if t.kind == "bool" else TrimmedItem("unknown", t)
+        item = TrimmedItem(name, t, tuple(map(self.trim, operands)), rules=rules)
+        if isinstance(e, BoundCast):
+            item.chars = e.length
+            if e.target == "year":
+                item.type = types.from_column_type(ColumnType("year"))
+        elif name == "introducer" and t.kind == "string" and isinstance(data := operands[0].constant, bytes):
+            with suppress(UnicodeDecodeError):
+                item.chars = len(data.decode(t.byte_codec or ("ascii" if t.charset == "ascii" else "utf8")))
+        elif isinstance(e, FunctionCall) and name == "extract":
+            item.unit = e.keywords[0]
+        item.nullable = not (isinstance(e, FunctionCall) and e.replaces_literal) and is_nullable(item)
+        return item
+
+
+def _trim_literal(e: BoundLiteral) -> TrimmedItem:
+    item = TrimmedItem(e.operation if e.type.kind == "null" else "literal", e.type, (), e.value, e.param_index)
+    item.nullable = e.type.kind == "null"
+    if isinstance(e.value, str | bytes) and len(e.value) > MAX_KEPT_CHARS:
+        item.value, item.chars = MISSING, len(e.value)
+    elif e.type.kind in ("double", "float"):
+        item.chars = len(str(e.written))
+    return item
+
+
+def _trim_subquery(e: Subquery) -> TrimmedItem:
+    if e.operation != "subquery":
+        return TrimmedItem(e.operation, e.type, nullable=e.operation != "exists")
+    if not isinstance(query := e.written_query, BoundSelect) or (origin := query.columns[0].origin) is None:
+        return TrimmedItem("unknown", e.type)
+    may_be_empty = bool(query.sources or query.where or query.having or query.limit)
+    return TrimmedItem("subquery", e.type, (origin.value,), nullable=origin.nullable or may_be_empty)

@@ -51,7 +51,7 @@ def mark_merged(node: exp.Expression) -> None:
     while isinstance(node, exp.Subquery | exp.Paren) and not any(node.args.get(k) for k in ("limit", "offset")):
         node = node.this
     if isinstance(node, exp.Select) and not any(node.args.get(part) for part in _MERGE_BLOCKERS):
-        is_blocked = any(contains_aggregate(item) or contains_window(item) for item in node.expressions)
+        is_blocked = contains_aggregate(*node.expressions) or contains_window(*node.expressions)
         MERGED.set(node, not is_blocked)
 
 
@@ -68,7 +68,7 @@ def describe_item(name: str, e: Expr, *, merged: bool = False) -> OutputColumn:
         out.view_column = replace(shown, table=relation.written_alias) if relation.written_alias else shown
         out.nullable = relation.nullable or not shown.flags & NOT_NULL
     if origin.column is not None:
-        out.column, out.table, out.alias = origin.column, relation.table, relation.shown_alias
+        out.column, out.table, out.alias = origin.column, relation.table, relation.written_alias or relation.alias
         out.nullable = relation.nullable or origin.column.nullable
     return out
 

@@ -167,7 +167,7 @@ class Scope:
                 continue
             if table and relation.alias != table and self._has_exact_alias(table, name):
                 continue
-            if (column := relation.find(name)) is not None:
+            if (column := relation.named.get(lowered)) is not None:
                 matches.append(column)
         column = matches[0] if matches else None
         if len(matches) > 1:

@@ -12,8 +12,7 @@ from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.clauses.grouping import bind_grouping, only_full_group_by
 from aurora_mysql.sql.bind.clauses.order import bind_limits
 from aurora_mysql.sql.bind.clauses.row_order import ORDERED_AGGREGATES, bind_select_order, complete_order, sort_totals
-from aurora_mysql.sql.bind.clauses.select_list import bind_items, list_entries
-from aurora_mysql.sql.bind.clauses.shown_items import select_shown_texts
+from aurora_mysql.sql.bind.clauses.select_list import bind_items, list_entries, select_shown_texts
 from aurora_mysql.sql.bind.columns import bind_stored_column
 from aurora_mysql.sql.bind.operations.instants import TIMESTAMP_TARGETS, bind_instants
 from aurora_mysql.sql.bind.operations.windows import define_windows
@@ -119,7 +118,7 @@ def _restart_as_aggregate(binder: Binder, scope: Scope) -> bool:
 def _bind_from(queries: QueryBinder, node: exp.Select, scope: Scope) -> None:
     source = node.args.get("from_")
     joins = node.args.get("joins") or []
-    aggregates = node.args.get("group") is not None or any(map(contains_aggregate, node.expressions))
+    aggregates = node.args.get("group") is not None or contains_aggregate(*node.expressions)
     ignores_order = aggregates and not any(map(_has_ordered_aggregate, node.expressions))
     queries.consumers += ignores_order
     FromClause(queries, scope).bind(None if source is None else source.this, joins)

@@ -14,8 +14,8 @@ from aurora_mysql.sql.functions.registry import ALL
 from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.type_rules.collations import EXPLICIT, IMPLICIT, find_literal_conflict, make_mix_error
 
-#: The operands of each operator that need one common collation.
-_COMBINED = dict.fromkeys(word_set("eq neq lt lte gt gte"), ALL)
+#: The operands of these operators need one common collation.
+_COMPARISONS = word_set("eq neq lt lte gt gte")
 _SHOWN_BYTES = 6
 
 
@@ -66,7 +66,7 @@ def _list_combined(e: Expr) -> Sequence[Expr]:
         return e.results
     if isinstance(e, GroupConcat):
         return list(map(get_written, e.args[: e.width]))
-    combined = _COMBINED.get(e.operation) or get_properties(e.operation).combines
+    combined = ALL if e.operation in _COMPARISONS else get_properties(e.operation).combines
     return () if combined is None else e.operands[combined]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import Any
 
 from sqlglot import exp
 
@@ -112,17 +113,9 @@ def _find_names(condition: exp.Expression | None, scope: Scope) -> _Names:
         elif type(node) is exp.In:
             names = _unite(_match(node.this, item, scope) for item in node.expressions) | names
         elif type(node) is exp.Or:
-            names = _unite(_find_names(term, scope) for term in _list_terms(node)) | names
+            terms: Iterator[Any] = node.flatten(unnest=False)
+            names = _unite(_find_names(term, scope) for term in terms) | names
     return names
-
-
-def _list_terms(node: exp.Expression) -> Iterator[exp.Expression]:
-    pending = [node]
-    while pending:
-        if type(term := unwrap_scalar(pending.pop())) is exp.Or:
-            pending += (term.this, term.expression)
-        else:
-            yield term
 
 
 def _unite(alternatives: Iterator[_Names]) -> _Names:
@@ -188,11 +181,9 @@ def read_system_table(
     use: SystemTableUse, ctx: SessionContext, services: InstanceServices, params: Sequence[Value] | None
 ) -> Sequence[Sequence[Value]]:
     """Return the rows of a system table. With `params`, rows that the conditions exclude may be missing."""
-    rows: Sequence[Sequence[Value]]
-    if use.names and params is not None:
-        rows = use.relation.scan(ctx, services, _build_filter(use, ctx, params))
-    else:
-        rows = list(use.relation.rows(ctx, services))
+    if not use.names or params is None:
+        return list(use.relation.rows(ctx, services))
+    rows: Sequence[Sequence[Value]] = use.relation.scan(ctx, services, _build_filter(use, ctx, params))
     return rows
 
 

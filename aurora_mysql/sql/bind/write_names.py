@@ -72,6 +72,7 @@ class Names:
         relation = self.relations[-1]
         columns = {synonym: relation.find(name) for synonym, name in (synonyms or {}).items()}
         relation.columns[:0] = [replace(column, name=synonym) for synonym, column in columns.items() if column]
+        relation.named = {column.name.lower(): column for column in reversed(relation.columns)}
         return relation
 
     def add_query(self, select: exp.Select) -> list[tuple[exp.Expression | None, str, RelationColumn | None]]:

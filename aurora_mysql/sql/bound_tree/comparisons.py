@@ -22,7 +22,7 @@ from aurora_mysql.sql.bound_tree.predicates import (
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import common_collation
+from aurora_mysql.sql.type_rules.collations import comparison_collation
 from aurora_mysql.sql.type_rules.comparisons import (
     ORDERED,
     adopt_character_set,
@@ -54,7 +54,8 @@ class Comparer(NamedTuple):
         kinds = a.type.kind, c.type.kind
         sides = a, c
         collation = None
-        if "null" in kinds:
+        are_integers = a.type.integral and c.type.integral and not (a.type.is_year or c.type.is_year)
+        if are_integers or "null" in kinds:
             pass
         elif a.type.temporal or c.type.temporal:
             sides = self._to_temporal(a, c, is_listed), self._to_temporal(c, a, is_listed)
@@ -67,7 +68,7 @@ class Comparer(NamedTuple):
         elif "binary" in kinds:
             sides = make_bytes(a), make_bytes(c)
         else:
-            collation = common_collation(a, c, operator, self.settings.collation_connection)
+            collation = comparison_collation(sides, operator, self.settings.collation_connection)
         return Comparison(types.BOOL, sides, operator=operator, collation=collation)
 
     def compare_rows(self, operator: ComparisonOperator, pairs: Sequence[tuple[Expr, Expr]]) -> Expr:

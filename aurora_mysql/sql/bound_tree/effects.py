@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -15,6 +15,8 @@ from aurora_mysql.sql.result import Value
 
 #: Returns names of databases or tables for one execution, given its parameters.
 NameSource = Callable[[SessionContext, Sequence[Value]], Sequence[Value]]
+#: Tables as (database, name).
+Tables = Sequence[tuple[str, str]]
 #: Computes a function that may block, from its arguments.
 SessionFunction = Callable[[Engine, SessionContext, list[Value]], Awaitable[Value]]
 
@@ -49,22 +51,11 @@ class SessionCall:
         return ctx.statement.call_results.get(self.number)
 
 
-class RowCall(Protocol):
+@dataclass(frozen=True, slots=True)
+class RowCall:
     """A call site that the event loop evaluates while a query runs: a stored function, or one such as GET_LOCK()."""
 
-    @property
-    def per_row(self) -> bool:
-        """True if the call is evaluated for every row, even for arguments seen before."""
-        ...
-
-    async def evaluate(
-        self,
-        arguments: Sequence[Value],
-        services: InstanceServices,
-        ctx: SessionContext,
-        tx: Transaction,
-        busy: Sequence[tuple[str, str]],
-        /,
-    ) -> Value:
-        """Run the function, which may not write the tables `busy`."""
-        ...
+    #: Runs the function on the arguments. It may not write the given tables.
+    evaluate: Callable[[Sequence[Value], InstanceServices, SessionContext, Transaction, Tables], Awaitable[Value]]
+    #: The call is evaluated for every row, even for arguments seen before.
+    per_row: bool

@@ -69,12 +69,11 @@ class Expr(Typed):
                 pending += e.operands
 
 
-def _list_written(nodes: Sequence[Expr]) -> Iterator[Expr]:
+def _list_written(nodes: Sequence[Expr]) -> list[Expr]:
+    found = []
     for e in nodes:
-        if e.operation:
-            yield e
-        else:
-            yield from _list_written(e.args)
+        found += [e] if e.operation else _list_written(e.args)
+    return found
 
 
 def pair_operands(a: Expr, c: Expr) -> list[tuple[Expr, Expr]] | None:
@@ -82,8 +81,8 @@ def pair_operands(a: Expr, c: Expr) -> list[tuple[Expr, Expr]] | None:
 
     `operands` can't serve for this, because it lists a node that stands in several places only once.
     """
-    first = list(_list_written(a.args))
-    second = list(_list_written(c.args))
+    first = _list_written(a.args)
+    second = _list_written(c.args)
     return list(dict.fromkeys(zip(first, second, strict=True))) if len(first) == len(second) else None
 
 

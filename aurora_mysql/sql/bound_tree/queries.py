@@ -75,7 +75,7 @@ class BoundSelect(Select):
     is_top: bool = False
     #: It sees neither an enclosing query nor a CTE.
     is_independent: bool = False
-    #: It has no table, and no item that stands for a list of rows.
+    #: It has no table.
     is_single_row: bool = False
     #: An aggregation consumes all its rows.
     is_consumed: bool = False

@@ -118,29 +118,25 @@ class Relation:
     #: The columns of earlier tables that a LATERAL table reads.
     lateral_inputs: frozenset[RelationColumn] = frozenset()
     source: Source = field(kw_only=True)
-    #: The client's spelling of `alias`, if lower_case_table_names has changed it.
+    #: The client's spelling of `alias`, if lower_case_table_names has changed it. Result columns show it, because
+    #: some drivers group a row's values by it.
     written_alias: str = field(default="", kw_only=True)
-
-    @property
-    def shown_alias(self) -> str:
-        """The alias in the definitions of result columns, by which some drivers group a row's values."""
-        return self.written_alias or self.alias
+    #: The first column with each lower-case name.
+    named: dict[str, RelationColumn] = field(init=False, default_factory=dict)
 
     def __post_init__(self) -> None:
         self.source.relation = self
         self.source.columns = self.columns
         for position, column in enumerate(self.columns):
             column.relation, column.position = self, position
+            self.named.setdefault(column.name.lower(), column)
 
     def break_cycles(self) -> None:
         """Break the reference cycles between the relation, its source and its columns."""
         self.source = _RELEASED
         self.columns = []
+        self.named = {}
         self.determined_outputs = None
 
     def find(self, name: str) -> RelationColumn | None:
-        lowered = name.lower()
-        for column in self.columns:
-            if column.name.lower() == lowered:
-                return column
-        return None
+        return self.named.get(name.lower())

@@ -33,21 +33,27 @@ def is_aggregate(node: exp.Expression) -> bool:
 _WITHOUT_OWN_CALLS = (exp.Column, exp.Identifier, exp.Literal, exp.Query)
 
 
-def contains_aggregate(node: exp.Expression) -> bool:
-    """Return True if `node` has an aggregate of this query level: not in a subquery, and not as a window function."""
-    if isinstance(node, _WITHOUT_OWN_CALLS):
-        return False
-    if type(node) is exp.Alias:
-        return contains_aggregate(node.this)
-    if isinstance(node, exp.Window):
-        clauses = [part for part in node.iter_expressions() if part is not node.this]
-        return any(map(contains_aggregate, [*node.this.iter_expressions(), *clauses]))
-    return is_aggregate(node) or any(map(contains_aggregate, node.iter_expressions()))
+def contains_aggregate(*nodes: exp.Expression) -> bool:
+    """Return True if a node has an aggregate of this query level: not in a subquery, and not as a window function."""
+    pending = list(nodes)
+    for node in pending:
+        if type(node) is exp.Alias:
+            pending.append(node.args["this"])
+        elif isinstance(node, exp.Window):
+            pending += node.this.iter_expressions()
+            pending += [clause for clause in node.iter_expressions() if clause is not node.this]
+        elif not isinstance(node, _WITHOUT_OWN_CALLS):
+            if is_aggregate(node):
+                return True
+            pending += node.iter_expressions()
+    return False
 
 
-def contains_window(node: exp.Expression) -> bool:
-    if isinstance(node, _WITHOUT_OWN_CALLS):
-        return False
-    if type(node) is exp.Alias:
-        return contains_window(node.this)
-    return isinstance(node, exp.Window) or any(map(contains_window, node.iter_expressions()))
+def contains_window(*nodes: exp.Expression) -> bool:
+    pending = list(nodes)
+    for node in pending:
+        if isinstance(node, exp.Window):
+            return True
+        if not isinstance(node, _WITHOUT_OWN_CALLS):
+            pending += [node.args["this"]] if type(node) is exp.Alias else node.iter_expressions()
+    return False

@@ -3,38 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from dataclasses import dataclass
 
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, mysql_error
-from aurora_mysql.sql.bound_tree.effects import SessionFunction
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.bound_tree.effects import RowCall
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.result import Value
-
-#: Tables as (database, name).
-Tables = Sequence[tuple[str, str]]
 
 
-@dataclass(frozen=True, slots=True)
-class SessionRowCall:
-    """A call site of a function that acts on the session for every row, such as GET_LOCK().
-
-    `run` has the same contract as in :class:`aurora_mysql.sql.bound_tree.effects.SessionCall`.
-    """
-
-    run: SessionFunction
-    per_row: bool = True
-
-    async def evaluate(
-        self, arguments: Sequence[Value], services: InstanceServices, ctx: SessionContext, _: Transaction, __: Tables
-    ) -> Value:
-        """Run the function. Raises the function's MySQLError."""
-        result: Value = await self.run(services.engine, ctx, list(arguments))
-        return result
+class SessionRowCall(RowCall):
+    """A call site of a function that acts on the session for every row, such as GET_LOCK()."""
 
 
 async def sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:

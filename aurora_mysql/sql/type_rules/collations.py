@@ -77,15 +77,6 @@ def combine_collations(operands: Sequence[Typed], connection: str) -> tuple[str,
     return combined or (connection, COERCIBLE)
 
 
-def common_collation(a: Typed, c: Typed, operation: str, connection: str) -> str:
-    """Return the collation in which two strings are compared.
-
-    Raises:
-        MySQLError: 1267 for incompatible collations of equal coercibility.
-    """
-    return comparison_collation([a, c], operation, connection)
-
-
 def comparison_collation(operands: Sequence[Typed], operation: str, connection: str) -> str:
     """Return the collation in which `operands` are compared. Raises 1267 (two), 1270 (three) or 1271 (more)."""
     collation, level = combine_collations(operands, connection)

@@ -57,16 +57,12 @@ def find_number_warning(settings: SessionSettings, number: Typed, other: Typed) 
     return ""
 
 
-def adopts_binary(t: SqlType) -> bool:
-    """Return True for the type of a text column, as which a binary literal is read in a comparison."""
-    return t.kind == "string" and bool(t.collation) and not t.coercible and t.byte_codec is None
-
-
 def adopt_character_set(a: _Typed, c: _Typed) -> tuple[_Typed, _Typed]:
     """Read a binary literal as text if it is compared with a column of text, whose collation has precedence."""
 
     def adopt(e: _Typed, other: SqlType) -> _Typed:
-        return e.as_text if adopts_binary(other) and e.as_text is not None else e
+        is_column = other.kind == "string" and other.collation and not other.coercible and other.byte_codec is None
+        return e.as_text if is_column and e.as_text is not None else e
 
     return adopt(a, c.type), adopt(c, a.type)
 

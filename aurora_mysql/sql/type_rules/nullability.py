@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.type_rules.lengths import TrimmedItem
 
@@ -41,9 +39,10 @@ def is_present_without_strict_mode(e: TrimmedItem) -> bool:
     return all(not operand.nullable or is_present_without_strict_mode(operand) for operand in e.args)
 
 
-def is_nullable(e: TrimmedItem, nullables: Sequence[bool]) -> bool:
-    """Return True if `e` may be NULL. `nullables` says that of its operands."""
+def is_nullable(e: TrimmedItem) -> bool:
+    """Return True if `e` may be NULL."""
     name, t, operands = e.operation, e.type, e.args
+    nullables = [one.nullable for one in operands]
     if name == "introducer" and e.chars is not None:  # its bytes are valid
         return False
     if name == "introducer" or (name == "collate" and t.kind == "binary"):

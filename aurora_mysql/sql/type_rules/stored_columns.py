@@ -23,7 +23,6 @@ from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A longer integer becomes a BIGINT column. A function's result in a table may be one character longer.
 _MAX_INT_CHARS = 9
-_BIGINT_DIGITS = 18
 _ZERO_VALUES = {
     "date": "0000-00-00", "time": "00:00:00", "datetime": "0000-00-00 00:00:00", "timestamp": "0000-00-00 00:00:00",
     "char": "", "varchar": "", "binary": "", "varbinary": "",
@@ -46,7 +45,7 @@ def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: 
         return kept
     if t.kind in ("string", "binary"):
         return _choose_string_type(e, t, connection)
-    if t.kind == "decimal" and e.operation in ("floor", "ceiling") and Lengths().precision(e) <= _BIGINT_DIGITS:
+    if t.kind == "decimal" and e.operation in ("floor", "ceiling") and Lengths().precision(e) <= types.SIGNED_DIGITS:
         return ColumnType("bigint")
     # In a table, more digits would need the slow representation of wide decimals.
     if t.kind == "decimal" and ((precision := Lengths().precision(e)) <= types.MAX_DIGITS or is_view):

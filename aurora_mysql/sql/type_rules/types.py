@@ -67,6 +67,9 @@ class SqlType:
     temporal: bool = field(init=False, repr=False, compare=False)
     textual: bool = field(init=False, repr=False, compare=False)
     is_year: bool = field(init=False, repr=False, compare=False)
+    is_timestamp: bool = field(init=False, repr=False, compare=False)
+    is_enum_or_set: bool = field(init=False, repr=False, compare=False)
+    is_geometry: bool = field(init=False, repr=False, compare=False)
     #: True for an exact quotient, and for a value that is computed from one. See `display_scale`.
     hides_digits: bool = field(init=False, repr=False, compare=False)
     #: The character set of a string. None means the connection's.
@@ -80,7 +83,11 @@ class SqlType:
         assign(self, "integral", self.kind in ("bool", "int", "uint", "bit"))
         assign(self, "temporal", self.kind in ("date", "datetime", "time"))
         assign(self, "textual", self.kind in ("string", "binary", "json"))
-        assign(self, "is_year", self.declared is not None and self.declared.name == "year")
+        name = "" if self.declared is None else self.declared.name
+        assign(self, "is_year", name == "year")
+        assign(self, "is_timestamp", name == "timestamp")
+        assign(self, "is_enum_or_set", name in ("enum", "set"))
+        assign(self, "is_geometry", name in GEOMETRY_TYPES)
         assign(self, "hides_digits", self.display_scale is not None and self.kind in ("decimal", "wide"))
         assign(self, "charset", self.collation.partition("_")[0] if self.collation else self.literal_charset)
         assign(self, "byte_codec", NON_UTF8_CODECS.get(self.charset or "") if self.kind == "string" else None)
@@ -95,17 +102,9 @@ class SqlType:
         return self.kind in ("uint", "bit") or self.is_year
 
     @property
-    def is_enum_or_set(self) -> bool:
-        return self.declared is not None and self.declared.name in ("enum", "set")
-
-    @property
     def has_bytes(self) -> bool:
         """True if string functions see a binary string, as they also do for a BIT column."""
         return self.kind == "binary" or (self.kind == "bit" and self.declared is not None)
-
-    @property
-    def is_geometry(self) -> bool:
-        return self.declared is not None and self.declared.name in GEOMETRY_TYPES
 
     def without_declaration(self) -> SqlType:
         """Return the type without the column declaration. BIT keeps its width, and DOUBLE(m,d) its decimals."""
@@ -122,10 +121,6 @@ class SqlType:
     def as_branch_result(self) -> SqlType:
         """Return the type as the result of CASE, IF or COALESCE, where only a TIMESTAMP keeps its declaration."""
         return self if self.is_timestamp else self.without_declaration()
-
-    @property
-    def is_timestamp(self) -> bool:
-        return self.declared is not None and self.declared.name == "timestamp"
 
     @property
     def warns_as_number(self) -> bool:

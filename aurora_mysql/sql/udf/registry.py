@@ -99,13 +99,7 @@ def _report_overflow(function: Udf) -> Udf:
 
 def _strict(function: Udf, arity: int) -> Udf:
     """Return NULL if an argument is NULL. DuckDB counts the declared parameters, so each arity needs a wrapper."""
-
-    def call(*arguments: Value) -> Value:
-        for argument in arguments:
-            if argument is None:
-                return None
-        return function(*arguments)
-
+    call = _all_present(function)
     wrappers: dict[int, Udf] = {
         0: lambda: function(),
         1: lambda a: None if a is None else function(a),
@@ -126,4 +120,4 @@ def _variadic(function: Udf) -> Udf:
 
 
 def _all_present(function: Udf) -> Udf:
-    return lambda *arguments: None if any(a is None for a in arguments) else function(*arguments)
+    return lambda *arguments: None if None in arguments else function(*arguments)

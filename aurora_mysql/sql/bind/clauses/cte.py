@@ -120,7 +120,7 @@ def _find_violation(step: exp.Expression, name: str) -> MySQLError | None:
     step = unwrap(step)
     if isinstance(step, exp.Except | exp.Intersect):
         return mysql_error(ER.CTE_RECURSIVE_NOT_UNION)
-    if step.args.get("group") or any(contains_aggregate(item) or contains_window(item) for item in step.expressions):
+    if step.args.get("group") or contains_aggregate(*step.expressions) or contains_window(*step.expressions):
         return mysql_error(ER.CTE_RECURSIVE_FORBIDS_AGGREGATION, name)
     if not isinstance(step, exp.Select) or any(map(step.args.get, ("order", "limit", "distinct"))):
         return unsupported("ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression")

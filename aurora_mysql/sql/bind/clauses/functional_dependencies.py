@@ -145,17 +145,18 @@ def _table_rules(relation: Relation) -> Iterator[_Rule]:
     table = relation.table
     if table is None:
         return
-    by_name = {column.name.lower(): column for column in relation.columns}
-    nullable = {by_name[column.name.lower()] for column in table.columns if column.nullable}
+    nullable = {relation.named[column.name.lower()] for column in table.columns if column.nullable}
     for index in table.indexes:
         names = {name.lower() for name in index.columns}
-        if index.unique and names <= by_name.keys():
-            key = frozenset(by_name[name] for name in names)
-            yield _Rule(key, frozenset(by_name.values()), key & nullable)
+        if index.unique and names <= relation.named.keys():
+            key = frozenset(relation.named[name] for name in names)
+            yield _Rule(key, frozenset(relation.named.values()), key & nullable)
     for column in table.columns:
         if column.generated is not None:
-            sources = frozenset(by_name[name] for name in referenced_columns(column.generated) if name in by_name)
-            yield _Rule(sources, frozenset((by_name[column.name.lower()],)))
+            sources = frozenset(
+                relation.named[name] for name in referenced_columns(column.generated) if name in relation.named
+            )
+            yield _Rule(sources, frozenset((relation.named[column.name.lower()],)))
 
 
 def _join_rules(join: JoinCondition, optional: set[RelationColumn]) -> Iterator[_Rule]:
@@ -163,7 +164,7 @@ def _join_rules(join: JoinCondition, optional: set[RelationColumn]) -> Iterator[
     inputs = {column for pair in join.using for column in pair}
     if join.on is not None:
         rules += _equality_rules(join.on, join.scope)
-        inputs = _referenced_columns(join.on, join.scope)
+        inputs = _find_columns(join.on.find_all(exp.Column), join.scope)
     if not optional:
         yield from rules
         return
@@ -203,9 +204,7 @@ def _equalities(condition: exp.Expression) -> Iterator[tuple[exp.Expression, exp
 
 def _rejects_null(condition: exp.Expression, scope: Scope) -> set[RelationColumn]:
     """Return the columns of `scope` that are not NULL where `condition` is true."""
-    operands = (operand for node in conjuncts(condition) for operand in _list_non_null(node, is_true=True))
-    columns = (find_named_column(operand, scope) for operand in operands)
-    return {column for column in columns if column is not None}
+    return _find_columns((one for node in conjuncts(condition) for one in _list_non_null(node, is_true=True)), scope)
 
 
 def _list_non_null(node: exp.Expression, *, is_true: bool) -> list[exp.Expression]:
@@ -225,9 +224,8 @@ def _list_non_null(node: exp.Expression, *, is_true: bool) -> list[exp.Expressio
     return [node]
 
 
-def _referenced_columns(node: exp.Expression, scope: Scope) -> set[RelationColumn]:
-    columns = (find_named_column(name, scope) for name in node.find_all(exp.Column))
-    return {column for column in columns if column is not None}
+def _find_columns(nodes: Iterable[exp.Expression], scope: Scope) -> set[RelationColumn]:
+    return {column for node in nodes if (column := find_named_column(node, scope)) is not None}
 
 
 def _inputs(node: exp.Expression, scope: Scope) -> set[RelationColumn] | None:
@@ -237,4 +235,4 @@ def _inputs(node: exp.Expression, scope: Scope) -> set[RelationColumn] | None:
             return None
         if is_volatile_call(part):
             return None
-    return _referenced_columns(node, scope)
+    return _find_columns(node.find_all(exp.Column), scope)

@@ -41,15 +41,15 @@ def only_full_group_by(plan_ctx: PlanContext) -> bool:
     return SqlMode.ONLY_FULL_GROUP_BY in plan_ctx.settings.sql_mode and not plan_ctx.defines_view
 
 
-def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs:
+def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs | None:
     """Set `scope.group` if the query has GROUP BY or aggregates. Return the dependences among its select items."""
     context = binder.context
     items, windows = node.expressions, node.args.get("windows") or ()
-    uses_windows = windows and any(map(contains_window, filter(None, (*items, node.args.get("order")))))
-    parts = filter(None, (*items, node.args.get("having"), *(windows if uses_windows else ())))
+    uses_windows = windows and contains_window(*filter(None, (*items, node.args.get("order"))))
+    parts = list(filter(None, (*items, node.args.get("having"), *(windows if uses_windows else ()))))
     if node.args.get("group") is not None:
         scope.group = _bind_group_by(binder, node, scope)
-    elif any(_has_own_aggregate(context, part, scope) for part in filter(contains_aggregate, parts)):
+    elif contains_aggregate(*parts) and any(_has_own_aggregate(context, part, scope) for part in parts):
         scope.group = Grouping(implicit=True)
     elif (order := node.args.get("order")) is not None:
         numbers = (at for at, key in enumerate(order.expressions, 1) if _has_own_aggregate(context, key, scope))
@@ -57,6 +57,8 @@ def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedO
             scope.group = Grouping(implicit=True, order_number=number)
             if not contains_window(order):
                 context.warn_extension(mysql_error(ER.AGGREGATE_ORDER_NON_AGG_QUERY, number))
+    if scope.group is None and node is binder.queries.top:
+        return None  # No other query reads its items.
     dependences = context.plan_ctx.track_temporary(Dependences(node, scope))
     if (group := scope.group) is not None:
         group.strict = only_full_group_by(context.plan_ctx)

@@ -1,1 +1,1 @@
-"""Binds the calls of built-in scalar functions. `calls` is the mechanism, and each theme has a module of rules."""
+"""Binds the calls of built-in scalar functions. Their own rules are in `builtins`."""

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from functools import partial
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.keys import is_accent_sensitive, is_binary_collation, is_language_collation
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.protocols import Binder, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import find_encoded_text, make_searched
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Parameter, SuppliedValue
@@ -43,18 +43,13 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> Expr:
     if "binary" in (subject.type.kind, pattern.type.kind):
         collation = "binary"
     plain = _find_plain_pattern(context, pattern) if escape == "\\" and has_plain_like(subject, collation) else None
-    args = subject, pattern, *escapes
-    fields: dict[str, Any] = {
-        "operation": "like",
-        "match_collation": collation,
-        "escape": escape,
-        "plain_pattern": plain,
-    }
     is_negated = bool(node.args.get("negate"))
     searched = None if is_negated else _find_prefix_collation(subject, pattern, escape, collation)
+    make: Callable[..., BoundLike] = partial(BoundLike, is_negated=is_negated)
     if searched is not None and _can_search_prefix(context, searched, subject, pattern):
-        return PrefixMatch(types.BOOL, args, collation=None if searched == "binary" else searched, **fields)
-    return BoundLike(types.BOOL, args, is_negated=is_negated, **fields)
+        make = partial(PrefixMatch, collation=None if searched == "binary" else searched)
+    args = subject, pattern, *escapes
+    return make(types.BOOL, args, operation="like", match_collation=collation, escape=escape, plain_pattern=plain)
 
 
 def _find_prefix_collation(e: Expr, pattern: Expr, escape: str | None, collation: str) -> str | None:

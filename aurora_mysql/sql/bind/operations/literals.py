@@ -13,8 +13,7 @@ from aurora_mysql.catalog.values.temporal_parser import count_fraction_digits, h
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.protocols import Binder, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.string_mixes import find_malformed_literal
 from aurora_mysql.sql.bound_tree.conversions import make_bytes
@@ -57,12 +56,15 @@ def _bind_text(text: str, t: SqlType = types.STRING) -> BoundLiteral:
 
 @binds(exp.Literal)
 def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> Expr:
-    context, index, text, is_string = binder.context, PARAM.get(node), node.this, node.is_string
-    t = SqlType("string", literal_charset=charset) if (charset := LITERAL_CHARSET.get(node)) else types.STRING
-    own = LITERAL_COLLATION.get(node, "")
-    if own.startswith("utf8mb4") and is_ci(own) != is_ci(context.settings.collation_connection):
-        # The reader's connection must not decide whether a view ignores letter case.
-        t = SqlType("string", collation=own, coercible=True, irregular=True)
+    context, index, text, is_string = binder.context, PARAM.get(node), node.args["this"], bool(node.args["is_string"])
+    t = types.STRING
+    if is_string:
+        own = LITERAL_COLLATION.get(node, "")
+        if own.startswith("utf8mb4") and is_ci(own) != is_ci(context.settings.collation_connection):
+            # The reader's connection must not decide whether a view ignores letter case.
+            t = SqlType("string", collation=own, coercible=True, irregular=True)
+        elif charset := LITERAL_CHARSET.get(node):
+            t = SqlType("string", literal_charset=charset)
     if index is None:
         return _bind_text(text, t) if is_string else _bind_number(text)
     if not (is_string or text.isdigit()) and (fraction := _try_number_parameter(context, node, index)) is not None:

@@ -10,14 +10,13 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import ER, mysql_error, unsupported
-from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison, compare, make_comparer
+from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison, compare
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import is_bound_value
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range, read_as_bits
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
-from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.protocols import Binder, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import (
     make_collated,
@@ -45,6 +44,8 @@ from aurora_mysql.sql.type_rules.comparisons import (
 )
 from aurora_mysql.sql.type_rules.operations import OPERATORS, Operator, QueryOperation
 
+#: The syntax nodes that may stand for a row or a query.
+_ROW_FORMS = exp.Paren, exp.Tuple, exp.Anonymous, exp.Query, exp.Any, exp.All
 _MIRRORED: dict[ComparisonOperator, ComparisonOperator] = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
@@ -62,7 +63,7 @@ def _pair_items(
 
 def _bind_pair(binder: Binder, nodes: Sequence[exp.Expression], scope: Scope) -> tuple[Expr, Expr]:
     """Bind two compared values. A numeric parameter beside a TIME takes that type, as MySQL's PREPARE derives it."""
-    sides = [binder.bind(node, scope) for node in nodes]
+    sides = [binder.bind(nodes[0], scope), binder.bind(nodes[1], scope)]
     for at, node in enumerate(nodes):
         if sides[1 - at].type.kind == "time" and sides[at].type.numeric and is_bound_value(binder.context, node):
             sides[at] = binder.bind_builtin("time", [sides[at]])
@@ -71,7 +72,9 @@ def _bind_pair(binder: Binder, nodes: Sequence[exp.Expression], scope: Scope) ->
 
 @binds(*COMPARISONS)
 def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
-    operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
+    operator, sides = COMPARISONS[type(node)], (node.args["this"], node.args["expression"])
+    if not (isinstance(sides[0], _ROW_FORMS) or isinstance(sides[1], _ROW_FORMS)):
+        return _name(compare(binder.context, operator, *_bind_pair(binder, sides, scope)), OPERATORS[node.key])
     left, right = map(row_items, sides)
     if isinstance(sides[1], exp.Any | exp.All):
         operation: QueryOperation = "all" if isinstance(sides[1], exp.All) else "any"
@@ -89,7 +92,7 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> Expr:
     pairs = [_bind_pair(binder, pair, scope) for pair in nodes]
     for pair in pairs:
         check_comparison(binder.context, operator, *pair)
-    return _name(make_comparer(binder.context).compare_rows(operator, pairs), OPERATORS[node.key])
+    return _name(binder.context.comparer.compare_rows(operator, pairs), OPERATORS[node.key])
 
 
 def _name(e: Expr, operation: Operator) -> Expr:
@@ -192,7 +195,7 @@ def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expre
     else:
         for value in values:
             check_comparison(context, "=", e, value, is_listed=len(values) > 1)
-    return make_comparer(context).compare_with_list(e, values)
+    return context.comparer.compare_with_list(e, values)
 
 
 def _bind_row_list(binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope) -> Expr:

@@ -3,26 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from functools import partial
+from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.operations.casts import bind_for_column
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import STATEFUL_CALL
 from aurora_mysql.sql.bound_tree.calls import BoundStoredCall
+from aurora_mysql.sql.bound_tree.effects import RowCall
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite
 from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
-from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.row_calls import Tables
 from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.call import missing_routine_error
@@ -35,28 +34,15 @@ from aurora_mysql.sql.type_rules import types
 _CONDITIONS = ("where clause", "on clause", "having clause")
 
 
-@dataclass(frozen=True, slots=True)
-class StoredCall:
-    """One call site of a stored function."""
-
-    routine: Routine
-    #: The name of the result in error messages.
-    text: str
-    #: Evaluate it for every row, even for arguments seen before.
-    per_row: bool
-    #: For each argument, whether it is a date or datetime.
-    date_arguments: tuple[bool, ...]
-
-    async def evaluate(
-        self, arguments: Sequence[Value], services: InstanceServices, ctx: SessionContext, tx: Transaction, busy: Tables
-    ) -> Value:
-        """Run the function, which may not write the tables `busy`. Raises the function's MySQLError."""
-        # DuckDB returns a date outside Python's range as a string.
-        values = [
-            decode_zero_date(value) if is_date and isinstance(value, str) else value
-            for value, is_date in zip(arguments, self.date_arguments, strict=True)
-        ]
-        return await evaluate(self.routine, self.text, values, services, ctx, tx, busy)
+async def _evaluate(
+    routine: Routine, result_name: str, are_dates: Sequence[bool], arguments: Sequence[Value], *context: Any
+) -> Value:
+    """Run a stored function as a `RowCall`. DuckDB returns a date outside Python's range as a string."""
+    values = [
+        decode_zero_date(value) if is_date and isinstance(value, str) else value
+        for value, is_date in zip(arguments, are_dates, strict=True)
+    ]
+    return await evaluate(routine, result_name, values, *context)
 
 
 def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, database: str = "") -> Expr:
@@ -93,7 +79,7 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     per_row = not site.is_pure and not once
     source_text = _name_result(called)
     date_arguments = tuple(e.type.kind in ("date", "datetime") for e in arguments)
-    context.stored_calls.append(StoredCall(routine, source_text, per_row, date_arguments))
+    context.stored_calls.append(RowCall(partial(_evaluate, routine, source_text, date_arguments), per_row))
     assert program.returns is not None
     t = types.from_column_type(program.returns.type)
     if t.kind == "string":

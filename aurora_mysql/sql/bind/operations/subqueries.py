@@ -9,12 +9,11 @@ from sqlglot import exp
 
 from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import ER, mysql_error, unsupported
-from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison, make_comparer
+from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged, read_columns
-from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.protocols import Binder, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OuterReads, StatefulStatement
 from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, Parameter, get_written, strip_labels
@@ -180,7 +179,7 @@ def _compare_with_row(
     for (arg, side), column in zip(pairs, query.columns, strict=True):
         side.operation = "column"
         side.explicit = column.is_explicit and not arg.explicit
-    return source, make_comparer(context).compare_rows(operator, pairs)
+    return source, context.comparer.compare_rows(operator, pairs)
 
 
 def _is_never_null(e: Expr) -> bool:

@@ -15,27 +15,29 @@ from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.errors import ER, mysql_error, unsupported
+from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.operations.literals import bind_constant
-from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.protocols import Binder, binds
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bind.stateful import OUTER_VALUE, STATEFUL_READ
+from aurora_mysql.sql.bind.stateful import OUTER_VALUE, STATEFUL_READ, StatefulStatement
 from aurora_mysql.sql.bound_tree.calls import ChangingNumber, PythonCall, RoundedVariable, SessionValue
 from aurora_mysql.sql.bound_tree.conversions import needs_cast
 from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Constant, Expr, SuppliedValue
 from aurora_mysql.sql.bound_tree.python_functions import PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
+from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.functions.column_coercion import find_variable
 from aurora_mysql.sql.functions.lookup import get_properties
-from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
+from aurora_mysql.sql.parse.into_targets import ASSIGNED_ITEMS, find_target_name
+from aurora_mysql.sql.result import CollatedText, ResultColumn, Value, add_collation, drop_collation
+from aurora_mysql.sql.routines.variables import convert_row, value_converter
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.numbers import wide
 from aurora_mysql.sql.type_rules.operations import Operation, Operator
 from aurora_mysql.sql.type_rules.program_variables import derive_variable_type
-from aurora_mysql.sql.type_rules.result_coercion import format_temporal
+from aurora_mysql.sql.type_rules.result_coercion import format_temporal, to_user_variables
 from aurora_mysql.sql.type_rules.temporal import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
@@ -196,7 +198,7 @@ _CONVERTERS: dict[str, Callable[[Value], Value]] = {
 def bind_program_variable(binder: Binder, node: exp.Expression, declared: ColumnType, scope: Scope) -> Expr:
     """Bind a stored program's variable with its declared type and collation. See `sql/routines/variable_scope.py`."""
     t = derive_variable_type(declared)
-    if (parameter := find_variable(node)) is not None:
+    if (parameter := column_coercion.find_variable(node)) is not None:
         # A bare parameter would count as a literal, which is never NULL.
         return SuppliedValue(t, operation="supplied", index=parameter[0], has_literals=t.textual)
     user = node.parent
@@ -230,3 +232,35 @@ def _bind_program_value(binder: Binder, node: exp.Expression, t: SqlType, scope:
             value = moment.date() if t.kind == "date" else moment
             return Constant(t, operation="literal", written=value)
     return binder.bind(node, scope)
+
+
+def bind_target_read(state: StatefulStatement, node: exp.Expression, variable: Expr) -> Expr:
+    """Bind a variable that an earlier item of SELECT ... INTO assigns. `variable` has its value before the statement.
+
+    The node is stateful, so the item is computed only once, even if it is volatile.
+    """
+    items = state.items
+    if not (earlier := [items[at] for at in ASSIGNED_ITEMS.read(node) if at < len(items)]):
+        return variable
+    item, output = earlier[-1]
+    column = define_result_column(output)
+    if isinstance(node, exp.Parameter):
+        t = variable.type
+        function = PythonFunction(partial(_to_user_variable, column, t))
+        value = PythonCall(widen_variable(t), (item,), operation="target_read", function=function, is_stateful=True)
+        return round_variable(value, t)
+    declared = column_coercion.find_variable_type(node) or ColumnType("json")  # A document is a plain CAST.
+    function = PythonFunction(partial(_to_local_variable, column, find_target_name(node) or "", declared))
+    t = derive_variable_type(declared)
+    return PythonCall(t, (item,), operation="target_read", function=function, is_stateful=True)
+
+
+def _to_user_variable(column: ResultColumn, t: SqlType, _: Run, value: Value) -> Value:
+    return convert_variable(drop_collation(to_user_variables([value], [column])[0]), t)
+
+
+def _to_local_variable(column: ResultColumn, name: str, declared: ColumnType, run: Run, value: Value) -> Value:
+    if (value := convert_row([value], [column], [declared])[0]) is None:
+        return None
+    # The assignment itself reports the warnings.
+    return value_converter(name, declared, run.ctx)(value, 1, lambda *_: None)

@@ -41,7 +41,7 @@ def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> Expr:
     e = _bind_function(binder, node.this.this if isinstance(node.this, exp.RespectNulls) else node.this, scope)
     partition, order, frame = resolve_window(binder.context, node, scope)
     label = node.args["alias"].name if node.args.get("alias") else UNNAMED
-    if any(map(contains_window, (*partition, *order))):
+    if contains_window(*partition, *order):
         raise mysql_error(ER.WINDOW_NESTED_WINDOW_FUNC_USE_IN_WINDOW_SPEC, label)
     e.partition = [binder.bind(one, scope) for one in partition]
     e.order = [make_order_term(binder.bind(one.this, scope), descends=bool(one.args.get("desc"))) for one in order]

@@ -37,7 +37,6 @@ from aurora_mysql.sql.type_rules.collations import (
     IMPLICIT,
     as_searched,
     coercibility_of,
-    common_collation,
     comparison_collation,
     is_binary_operation,
 )
@@ -74,7 +73,7 @@ def _lower_strcmp(call: SqlCall) -> str | None:
     if any(arg.type.kind == "binary" for arg in call.args):
         return None
     first, second = (arg if arg.type.kind == "string" else TypedSql(as_string(arg), types.STRING) for arg in call.args)
-    collation = common_collation(first, second, "<", call.builder.settings.collation_connection)
+    collation = comparison_collation((first, second), "<", call.builder.settings.collation_connection)
     left, right = operators.string_operands(call.builder, first, second, "<", collation)
     return f"CASE WHEN {left} < {right} THEN -1 WHEN {left} > {right} THEN 1 WHEN {left} = {right} THEN 0 END"
 

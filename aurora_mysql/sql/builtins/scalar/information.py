@@ -51,6 +51,7 @@ from aurora_mysql.sql.lower.rows.operations.conversions import to_int
 from aurora_mysql.sql.parse.ddl.printer import quote_account
 from aurora_mysql.sql.parse.dialect import DEFAULT_OF
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.column_rules import Nullable, ResultCharset
@@ -148,7 +149,8 @@ def _bind_values(binder: Binder, e: FunctionCall) -> Expr:
 def _add_row_call(context: BindContext, e: FunctionCall, run: SessionFunction) -> None:
     """Let `run` compute the call for each row. The keyword is its number among the statement's row calls."""
     e.keywords = (len(context.stored_calls),)
-    context.stored_calls.append(SessionRowCall(run))
+    call = SessionRowCall(lambda values, services, ctx, *_: run(services.engine, ctx, list(values)), per_row=True)
+    context.stored_calls.append(call)
 
 
 def _call_from_row_program(e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Value]]) -> Expr:
@@ -334,4 +336,4 @@ def with_defaults(node: exp.Expression, table: Table) -> exp.Expression:
         column = table.column(call.expressions[0].name) if call.expressions else None
         return call if column is None else default_of(column)
 
-    return node.transform(substitute) if node.find(exp.Anonymous) is not None else node
+    return node.transform(substitute) if exp.Anonymous in map(type, list_nodes(node)) else node

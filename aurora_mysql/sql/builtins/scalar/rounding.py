@@ -36,9 +36,6 @@ from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
-#: Every integer with fewer digits fits a BIGINT.
-_BIGINT_DIGITS = 18
-
 #: No number has a digit this far from its point.
 _MAX_PLACES = 400
 
@@ -81,7 +78,7 @@ def _derive_integer_type(args: Sequence[Typed]) -> SqlType:
     if t.kind == "wide":
         return wide(digits + 1, 0)
     if t.kind == "decimal":
-        return types.INT if digits < _BIGINT_DIGITS else types.decimal(digits + 1, 0)
+        return types.INT if digits < types.SIGNED_DIGITS else types.decimal(digits + 1, 0)
     return t if t.integral else types.DOUBLE
 
 
