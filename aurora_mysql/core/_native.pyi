@@ -57,7 +57,7 @@ _LockEntry: TypeAlias = tuple[_Row, int, int, str, float | None]
 _LockCounts: TypeAlias = tuple[int, int, int, int]
 _LockStatistics: TypeAlias = tuple[int, int, int, int, float, float]
 _WriteCounts: TypeAlias = tuple[int, int, int, int, int, int, int, int]
-_Runs: TypeAlias = list[tuple[list[int], int, int]]
+_Runs: TypeAlias = list[tuple[list[int], int, int, bool]]
 _Folded: TypeAlias = tuple[bytes, str, list[object], list[object], _Runs, tuple[int, int, int] | None, bool, bool]
 _LongStatement: TypeAlias = tuple[
     str, _Row, _Row, _Runs, list[bytes], set[int], set[int], int, tuple[TextRows, tuple[int, int, int]] | None
@@ -182,7 +182,7 @@ class Projection:
 
 @final
 class PacketEncoder:
-    """Encodes result rows, given the `ResultColumn.value_format` of each column.
+    """Encodes result rows, given the `list_value_formats` of their columns.
 
     Both methods raise error 1690 for a number, and ValueError for any other value, that does not fit its column.
     """
@@ -754,7 +754,7 @@ class StatementCache:
     def clear(self) -> None: ...
 
 def fold_long_statement(
-    sql: bytes, values: _Row | None, max_byte: int, long_units: int, is_only_long: bool
+    sql: bytes, values: _Row | None, max_byte: int, long_units: int, selection: Literal["all", "long", "plain_lists"]
 ) -> _LongStatement | None:
     """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`.
 

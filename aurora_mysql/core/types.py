@@ -143,8 +143,8 @@ class Template(NamedTuple):
     max_folded_byte: int | None = None
 
 
-#: The indexes of the literals at which a run's units start and end in the sample, and its numbers of forms and units.
-Run = tuple[list[int], int, int]
+#: The `starts` and `form_count` of a `Run` in `folding/runs.rs`, its number of units, and `is_chain`.
+Run = tuple[list[int], int, int, bool]
 
 
 class Folded(NamedTuple):

@@ -7,7 +7,7 @@ Kind = Literal["int", "unsigned", "float", "text", "bytes", "decimal", "date", "
 
 
 class Output(TypedDict):
-    #: The `ResultColumn.value_format` of each column.
+    #: The `list_value_formats` of the columns.
     columns: list[tuple[int, int, int, int]]
     text_results: list[int]
     is_binary: bool

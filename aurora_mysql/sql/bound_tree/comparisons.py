@@ -83,9 +83,9 @@ class Comparer(NamedTuple):
             result = Or(types.BOOL, (self.compare("<" if "<" in operator else ">", *pair), is_tied))
         return share([side for pair in pairs[:-1] for side in pair], result)
 
-    def compare_with_list(self, subject: Expr, values: Sequence[Expr]) -> Expr:
+    def compare_with_list(self, subject: Expr, values: Sequence[Expr], *, is_listed: bool) -> Expr:
         """Return IN with a list."""
-        tests = [self.compare("=", subject, value, is_listed=len(values) > 1) for value in values]
+        tests = [self.compare("=", subject, value, is_listed=is_listed) for value in values]
         if len(tests) == 1:
             return tests[0]
         plain = [test for test in tests if isinstance(test, Comparison) and test.args[0] is subject]

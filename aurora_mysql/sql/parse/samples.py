@@ -37,11 +37,13 @@ class Repetition(NamedTuple):
     #: The forms that have units. The sample has a second item of an IN list's only form.
     form_count: int
     is_long: bool
+    #: The statement has a chain of `=` or `<>`, so the items of IN are compared as by those operators.
+    is_chain: bool = False
 
     @classmethod
     def from_run(cls, run: Run) -> Repetition:
-        starts, form_count, unit_count = run
-        return cls(tuple(range(*pair) for pair in pairwise(starts)), form_count, unit_count >= LONG_UNITS)
+        starts, form_count, unit_count, is_chain = run
+        return cls(tuple(range(*pair) for pair in pairwise(starts)), form_count, unit_count >= LONG_UNITS, is_chain)
 
     @property
     def start(self) -> int:

@@ -28,7 +28,7 @@ from aurora_mysql.sql.bound_tree.sources import TableSource
 from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
-from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, list_tests, match_keys
+from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, list_tests, match_keys, match_parts
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.operations import Operator
 
@@ -150,6 +150,11 @@ class RestrictionFinder:
             resolved = resolve(condition, self._merged)
             if not isinstance(resolved, Or):
                 common += self._restrict(resolved, condition)
+                continue
+            if len(resolved.args) > _MAX_ALTERNATIVES and len(parts := match_parts(resolved.args) or ()) == 1:
+                # A long chain of equalities is searched like IN.
+                template = Restriction(0, "equal", parts[0].values, condition=condition)
+                common += self._apply(template, parts[0].subject, parts[0].collation)
                 continue
             options = self._list_options(resolved)
             if all(options) and len(options) * len(alternatives) <= _MAX_ALTERNATIVES:

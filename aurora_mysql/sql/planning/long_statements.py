@@ -1,8 +1,8 @@
 """Runs a long statement on the event loop with the plan of its sample, which serves lists of any length.
 
 The core reads the rows, items and branches, and both executors or the row writer take them as data. A statement has
-up to three attempts: the sample of its text, the sample of its tokens, and the whole statement. In the second, only
-long runs are folded, unless it is a short query whose lists vary in length.
+up to three attempts: the sample of its text, the sample of its tokens, and the whole statement. The second folds only
+the long runs, or the plain IN lists of a short query in which their lengths vary.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import Literal
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LongStatement
@@ -130,7 +131,9 @@ def try_fold_tokens(ctx: SessionContext, statement: Statement) -> tuple[Statemen
         tokens[at] = "?"
     text = encode_in_slices(join_with_hints(tokens), "surrogatepass")
     values = tuple(bound.values()) if bound else None
-    found = _try_fold(ctx, text, SqlMode.PIPES_AS_CONCAT, values, 0xFF, is_only_long=may_have_long_runs(statement))
+    found = _try_fold(
+        ctx, text, SqlMode.PIPES_AS_CONCAT, values, 0xFF, "long" if may_have_long_runs(statement) else "plain_lists"
+    )
     if found is None:
         return None
     sample, folded = found
@@ -168,7 +171,7 @@ def _try_fold_text(
         text = encode_in_slices(sql, "surrogateescape" if is_utf8 else "strict")
     except UnicodeEncodeError:
         return None
-    found = _try_fold(ctx, text, mode, values, max_byte, is_only_long=False)
+    found = _try_fold(ctx, text, mode, values, max_byte, "all")
     return (
         None if found is None or may_warn_for_units(found[0]) else replace(found[0], units=Units(found[1], read_whole))
     )
@@ -180,10 +183,9 @@ def _try_fold(
     mode: SqlMode,
     values: tuple[Value, ...] | None,
     max_byte: int,
-    *,
-    is_only_long: bool,
+    selection: Literal["all", "long", "plain_lists"],
 ) -> tuple[Statement, LongStatement] | None:
-    if (fields := _native.fold_long_statement(text, values, max_byte, samples.LONG_UNITS, is_only_long)) is None:
+    if (fields := _native.fold_long_statement(text, values, max_byte, samples.LONG_UNITS, selection)) is None:
         return None
     folded = LongStatement(*fields)
     try:

@@ -67,21 +67,23 @@ def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_pos
     """Return the name of an item without an alias, and record how it depends on the statement's text."""
     names, plan_ctx, item = queries.column_names, queries.context.plan_ctx, node.expressions[position]
     name = names.name_of(node, position, item)
-    if not (isinstance(named_part(item), exp.Column) or _has_unused_names(node) or plan_ctx.single_use):
-        names.mark_spelled(node, position)
-        pattern = names.template_of(node, position, item)
-        if list_repeated_params(item):
-            queries.context.cacheable = False  # The name shows units that the sample lacks.
-        elif pattern is None or node is not queries.top:
-            plan_ctx.pin_literals(item)
-            if any(LIFTED_BYTES.is_on(part) for part in list_nodes(item)):
-                # The text cache can't tell x'4A' from 0x4A.
-                names.has_fixed_literals = True
-                plan_ctx.rewrites_literals = True
-            else:
-                names.record_inner_name(name, pattern)
-        elif any(isinstance(part, int) for part in pattern.parts):
-            plan_ctx.headings[output_position] = pattern
+    if isinstance(named_part(item), exp.Column) or _has_unused_names(node) or plan_ctx.single_use:
+        return name
+    if list_repeated_params(item):
+        queries.context.cacheable = False  # The name shows units that the sample lacks.
+        return name
+    names.mark_spelled(node, position)
+    pattern = names.template_of(node, position, item)
+    if pattern is None or node is not queries.top:
+        plan_ctx.pin_literals(item)
+        if any(LIFTED_BYTES.is_on(part) for part in list_nodes(item)):
+            # The text cache can't tell x'4A' from 0x4A.
+            names.has_fixed_literals = True
+            plan_ctx.rewrites_literals = True
+        else:
+            names.record_inner_name(name, pattern)
+    elif any(isinstance(part, int) for part in pattern.parts):
+        plan_ctx.headings[output_position] = pattern
     return name
 
 

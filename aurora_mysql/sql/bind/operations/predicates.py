@@ -165,8 +165,9 @@ def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> Expr:
         left, items = [a for a, _ in rows[0]], [make_node(exp.Tuple, expressions=[c for _, c in row]) for row in rows]
     subjects = [binder.bind(item, scope) for item in left or [node.this]]
     bind_list = _bind_value_list if left is None else _bind_row_list
-    listed = bind_list(binder, subjects, items, scope)
     repetition = REPETITION.get(node)
+    is_listed = len(items) > 1 and (repetition is None or not repetition.is_chain)
+    listed = bind_list(binder, subjects, items, scope, is_listed)
     return _name(listed if repetition is None else _repeat(listed, repetition), "in")
 
 
@@ -182,7 +183,9 @@ def _repeat(e: Expr, repetition: Repetition) -> Expr:
     return Unsupported(e.type, (e,))
 
 
-def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope) -> Expr:
+def _bind_value_list(
+    binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope, is_listed: bool
+) -> Expr:
     context, (e,), values = binder.context, subjects, [binder.bind(item, scope) for item in items]
     if not values:
         raise mysql_error(ER.PARSE_ERROR, ")", 1)
@@ -194,18 +197,19 @@ def _bind_value_list(binder: Binder, subjects: list[Expr], items: list[exp.Expre
         e, *values = (make_collated(arg, name) for arg in args)
     else:
         for value in values:
-            check_comparison(context, "=", e, value, is_listed=len(values) > 1)
-    return context.comparer.compare_with_list(e, values)
+            check_comparison(context, "=", e, value, is_listed=is_listed)
+    return context.comparer.compare_with_list(e, values, is_listed=is_listed)
 
 
-def _bind_row_list(binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope) -> Expr:
+def _bind_row_list(
+    binder: Binder, subjects: list[Expr], items: list[exp.Expression], scope: Scope, is_listed: bool
+) -> Expr:
     context = binder.context
     connection = context.settings.collation_connection
     nodes = [row_items(item) or () for item in items]
     if any(len(row) != len(subjects) for row in nodes):
         raise mysql_error(ER.OPERAND_COLUMNS, len(subjects))
     rows = [[read_as_bits(binder.bind(item, scope), subjects[at]) for at, item in enumerate(row)] for row in nodes]
-    is_listed = len(rows) > 1
 
     def compare_item(a: Expr, c: Expr) -> Expr:
         # In a list of several rows, conflicting collations give way to that of the subject.

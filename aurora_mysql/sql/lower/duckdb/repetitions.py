@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.bound_tree.expressions import Expr, RepeatedParameter, get_written
+from aurora_mysql.sql.bound_tree.expressions import BoundLiteral, Expr, RepeatedParameter, get_written
 from aurora_mysql.sql.bound_tree.groups import Block
 from aurora_mysql.sql.bound_tree.operators import BoundCase
 from aurora_mysql.sql.bound_tree.predicates import BoundLike, Comparison, InList, RepeatedOr
@@ -23,6 +23,9 @@ from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.plan.repeated_keys import KeyPart, list_tests, match_parts, varies
 from aurora_mysql.sql.type_rules import types
+
+#: These operations are parts of a literal.
+_SPELLINGS = ("neg", "introducer", "unhex")
 
 
 @lowers(RepeatedOr)
@@ -46,9 +49,8 @@ def _write_test(lowering: Lowering, repetition: Repetition, form: int, test: Exp
         return f"(({', '.join(subjects)}) IN ({_select_units(builder, repetition, form, items)}))"
     # DuckDB tests a subquery after the other conditions, which would then warn or fail for more rows.
     value = parts[0].values[0]
-    builder.lacks_units |= (
-        len(parts) > 1 or value.type.temporal or not isinstance(get_written(value), RepeatedParameter)
-    )
+    may_be_null = value.type.temporal and get_written(value).is_placeholder
+    builder.lacks_units |= len(parts) > 1 or may_be_null or not isinstance(get_written(value), RepeatedParameter)
     item, lists = builder.replace_literals(items[0], repetition, form, "unit_[{}]")
     if not lists:
         return lowering.lower_condition(test)
@@ -85,10 +87,16 @@ def write_repeated_case(lowering: Lowering, node: BoundCase, results: Sequence[s
 
 
 def _can_look_up(parts: Sequence[KeyPart], results: Sequence[Expr]) -> bool:
-    """Return True if a subquery can find the result. It would compute a subject's aggregate from its own rows."""
+    """Return True if a subquery can find the result.
+
+    The subquery computes all branches, so none may warn or fail. It would compute an aggregate from its own rows.
+    """
     inputs = Dependencies().find_all(part.subject for part in parts)
     values = [*results, *(value for part in parts for value in part.values)]
-    return _are_constants(values) and not any(isinstance(source, Block) for source, _ in inputs)
+    are_literals = all(
+        isinstance(e, BoundLiteral) or e.operation in _SPELLINGS for one in values for e in get_written(one).walk()
+    )
+    return are_literals and not any(isinstance(source, Block) for source, _ in inputs)
 
 
 def lower_repeated_query(lowering: Lowering, query: RepeatedQuery) -> QuerySql:
@@ -96,7 +104,13 @@ def lower_repeated_query(lowering: Lowering, query: RepeatedQuery) -> QuerySql:
     builder = lowering.builder
     branch = query.branch
     row = lowering.lower_query(branch)
-    if not isinstance(branch, BoundSelect) or branch.sources or branch.groups or not _are_constants(branch.items):
+    if (
+        not isinstance(branch, BoundSelect)
+        or branch.sources
+        or branch.groups
+        or branch.distinct
+        or not _are_constants(branch.items)
+    ):
         builder.lacks_units = True
         return row
     items = [row.sql.removeprefix("SELECT ")]

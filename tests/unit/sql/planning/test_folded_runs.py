@@ -14,6 +14,7 @@ from aurora_mysql.sql.parse.tokens import statement
 from aurora_mysql.sql.planning import statement_plans
 from tests.support.exhaustive import mark_variants
 from tests.support.fast_path_session import Session, in_session
+from tests.support.local_server import query, run_local_server
 from tests.support.query_session import rows_in
 
 _TABLE = """CREATE TABLE t (id INT PRIMARY KEY, i BIGINT, u BIGINT UNSIGNED, n DECIMAL(6, 2), f DOUBLE, g FLOAT,
@@ -141,8 +142,8 @@ def test_conditions_and_branches_match_the_whole_statement(folding: Folding) -> 
         queries.append(f"SELECT id, s FROM t WHERE (id, s) IN ({union})")
 
     async def work(session: Session) -> None:
-        for query in queries:
-            await session.compare(query, query.replace("3", "2"))  # The second one finds the plan in the cache.
+        for sql in queries:
+            await session.compare(sql, sql.replace("3", "2"))  # The second one finds the plan in the cache.
 
     folding.run(_SMALL, work)
 
@@ -176,6 +177,8 @@ _UNFOLDED = (
     "SELECT CASE COUNT(*) WHEN 1 THEN 2 WHEN 4 THEN 3 WHEN 7 THEN 4 END FROM t",
     "SELECT CASE WHEN s LIKE 'x%' THEN NULL WHEN s LIKE 'b%' THEN NULL WHEN s LIKE 'a%' THEN NULL ELSE 1 END FROM t",
     "SELECT @n := 1, (SELECT COUNT(*) FROM t o WHERE o.id IN (1, 2, 4) AND o.id > @n + t.id) FROM t",
+    "SELECT 0 a UNION ALL SELECT DISTINCT 1 UNION ALL SELECT DISTINCT 1 UNION ALL SELECT DISTINCT 2",
+    "SELECT CASE id WHEN 1 THEN 1 * 10 WHEN 2 THEN 2 * 10 WHEN 9 THEN 9223372036854775807 * 10 END n FROM t",
     "SELECT 0 UNION ALL SELECT MAX(1) UNION ALL SELECT MAX(2) UNION ALL SELECT MAX(3)",
     "UPDATE t SET v = v + 1, u = CASE v WHEN 9 THEN id + 1 WHEN 8 THEN id + 2 WHEN 6 THEN id + 3 END",
     "INSERT INTO t (id, v) VALUES (9, 3 IN (1, 2, 3))",
@@ -191,6 +194,24 @@ def test_any_statement_matches_the_whole_statement(sql: str, folding: Folding) -
 
     folding.run(_SMALL, work)
     assert folding.served == 1 or sql not in _SERVED or folding.way == "short"
+
+
+def test_chain_compares_as_its_operator_does(folding: Folding) -> None:
+    sql = "SELECT id FROM t WHERE d = '1999-01-01' OR d = '1999-01-02' OR d = 'oops'"
+
+    async def work(session: Session) -> None:
+        await session.compare(sql)
+        assert (await session.answer(sql))[0] == ER.WRONG_VALUE
+
+    folding.run((_TABLE, _ROWS), work)
+
+
+def test_unfolded_chain_locks_only_its_rows(tmp_path) -> None:
+    chain = " OR ".join(f"id = {key}" for key in range(4, 1_200))
+    with run_local_server(tmp_path) as server, server.connect() as first, server.connect() as second:
+        for sql in (*_SMALL, f"CREATE PROCEDURE p() UPDATE t SET v = 1 WHERE {chain}", "BEGIN", "CALL p()"):
+            query(first, sql)
+        assert query(second, "SELECT id FROM t FOR UPDATE SKIP LOCKED") == [(1,), (2,), (3,)]
 
 
 def test_short_list_keeps_other_conditions_from_warning(folding: Folding) -> None:

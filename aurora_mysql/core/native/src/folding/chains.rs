@@ -52,7 +52,7 @@ impl<'a> Folder<'a> {
         let form = Form { key, text: arena.alloc_slice_copy(&make_row(&row)), bound, literal_count: row.len() };
         let starts = self.add_forms([&form, &form].into_iter(), ",");
         self.sample.extend(b") ");
-        Some(Run { starts, form_count: 1, units, width: row.len() })
+        Some(Run { starts, form_count: 1, is_chain: true, units, width: row.len() })
     }
 }
 

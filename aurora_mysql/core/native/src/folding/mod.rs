@@ -22,6 +22,18 @@ const SEPARATOR: u8 = 0xfe;
 /// A sample may have this much text, apart from its literals.
 const MAX_KEY_BYTES: usize = 64 << 10;
 
+/// Chooses the runs to fold.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum Selection {
+    /// All runs outside select lists.
+    #[default]
+    All,
+    /// The long runs, also in select lists and in the query of INSERT.
+    Long,
+    /// The IN lists whose items are literals of one type.
+    PlainLists,
+}
+
 /// Bounds the work and the memory of folding.
 #[derive(Clone, Copy, Default)]
 pub struct Limits {
@@ -37,8 +49,7 @@ pub struct Limits {
     folds_unions: bool,
     /// A run with this many units is *long*. Chains of OR or AND, and unions of constants, are folded only then.
     long_units: usize,
-    /// Only long runs are folded, but also in select lists and in the query of INSERT.
-    is_only_long: bool,
+    selection: Selection,
 }
 
 impl Limits {
@@ -50,19 +61,19 @@ impl Limits {
         forms: 32,
         folds_unions: false,
         long_units: usize::MAX,
-        is_only_long: false,
+        selection: Selection::All,
     };
 
     /// The event loop can give any number of units to DuckDB.
-    pub fn for_event_loop(long_units: usize, is_only_long: bool) -> Self {
+    pub fn for_event_loop(long_units: usize, selection: Selection) -> Self {
         Self {
             written_units: usize::MAX,
             units: usize::MAX,
             values: usize::MAX,
-            forms: if is_only_long { 256 } else { Self::SESSION.forms },
-            folds_unions: !is_only_long,
+            forms: if selection == Selection::Long { 256 } else { Self::SESSION.forms },
+            folds_unions: selection == Selection::All,
             long_units,
-            is_only_long,
+            selection,
         }
     }
 
@@ -120,10 +131,10 @@ pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, limits: Limits, a
     folder.query.reads_unsigned = limits.folds_long_runs();
     folder.layout.extend([SEPARATOR, bound.is_some().into()]);
     let (verb, mut runs, mut values) = (split_while(folder.rest, u8::is_ascii_alphabetic).0, Vec::new(), None);
-    if is_one_of(verb, &["INSERT", "REPLACE"]) && !limits.is_only_long {
+    if is_one_of(verb, &["INSERT", "REPLACE"]) && limits.selection != Selection::Long {
         folder.query.reads_unsigned = false;
         values = Some(folder.fold_rows()?);
-    } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) || limits.is_only_long {
+    } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) || limits.selection == Selection::Long {
         if is_one_of(verb, &["UPDATE", "DELETE"]) {
             folder.limits.units = limits.written_units;
             folder.limits.folds_unions = false;
@@ -234,7 +245,7 @@ impl<'a> Folder<'a> {
                 _ => {}
             }
             self.has_unusual_spelling |= std::mem::take(&mut self.query.has_unusual_spelling) && select_depth.is_some();
-            let must_be_long = select_depth.is_some() || self.limits.is_only_long;
+            let must_be_long = select_depth.is_some() || self.limits.selection == Selection::Long;
             match kind {
                 Some(kind) if !must_be_long => runs.extend(self.try_fold_run(kind, 2, arena)),
                 _ if !self.limits.folds_long_runs() => {}
@@ -242,7 +253,7 @@ impl<'a> Folder<'a> {
                 None => runs.extend(self.try_fold_chain_after(token, arena)),
             }
             let names_column = select_depth.is_some() && runs.len() > run_count;
-            if self.is_too_large || (names_column && !self.limits.is_only_long) {
+            if self.is_too_large || (names_column && self.limits.selection != Selection::Long) {
                 return None;
             }
             previous = token;

@@ -4,7 +4,7 @@
 
 use bumpalo::Bump;
 
-use super::{Folder, SEPARATOR, is_at_end, is_one_of};
+use super::{Folder, SEPARATOR, Selection, is_at_end, is_one_of};
 use crate::values::Value;
 use crate::wire::literal_kinds::measure;
 use crate::wire::literals::Query;
@@ -50,6 +50,8 @@ pub struct Run<'a> {
     pub starts: Vec<usize>,
     /// The forms that have units. The sample has a second item of an IN list's only form.
     pub form_count: usize,
+    /// The statement has a chain of comparisons where the sample has IN.
+    pub is_chain: bool,
     /// The literals of each unit, and the number of the sample's unit that has its form.
     pub(super) units: Vec<(usize, &'a [Value<'a>])>,
     /// The most literals of a unit.
@@ -63,8 +65,8 @@ impl<'a> Run<'a> {
     }
 
     /// Returns the fields of `Run` in `core/types.py`.
-    pub fn describe(&self) -> (Vec<usize>, usize, usize) {
-        (self.starts.clone(), self.form_count, self.units.len())
+    pub fn describe(&self) -> (Vec<usize>, usize, usize, bool) {
+        (self.starts.clone(), self.form_count, self.units.len(), self.is_chain)
     }
 
     pub fn count_packed_values(&self) -> usize {
@@ -119,7 +121,10 @@ impl<'a> Folder<'a> {
             }
             rest = &rest[end.len()..];
         }
-        if units.len() < min_units || width == 0 {
+        let is_plain = kind == RunKind::Items
+            && matches!(&forms[..], [Form { text: [b'0'..=b'9' | b'\'' | b'?', ..], .. }])
+            && width == 1;
+        if units.len() < min_units || width == 0 || (self.limits.selection == Selection::PlainLists && !is_plain) {
             return None;
         }
         self.limits.values -= units.len() * (width + 1);
@@ -133,7 +138,7 @@ impl<'a> Folder<'a> {
         order.extend((order.len() == 1 && kind == RunKind::Items).then_some(0));
         (self.rest, self.query.bound) = (rest, shape.bound);
         let starts = self.add_forms(order.iter().map(|&at| &forms[at]), separator);
-        Some(Run { starts, form_count: forms.len(), units, width })
+        Some(Run { starts, form_count: forms.len(), is_chain: false, units, width })
     }
 
     /// Folds the branches that follow UNION, as far as they have one form. Returns `None` without reading them.
@@ -169,7 +174,7 @@ impl<'a> Folder<'a> {
         }
         self.rest = rest;
         self.query.bound = unread;
-        Some(Run { starts: self.add_forms([&form].into_iter(), ""), form_count: 1, units, width })
+        Some(Run { starts: self.add_forms([&form].into_iter(), ""), form_count: 1, is_chain: false, units, width })
     }
 
     /// Adds a unit of each form to the sample, and returns `Run::starts`.

@@ -1,7 +1,7 @@
 //! VALUES lists and delimited text.
 
 use super::run;
-use crate::folding::{Limits, fold};
+use crate::folding::{Limits, Selection, fold};
 use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{CellKind, Field, TextRows, values_list};
 use crate::values::Value;
@@ -52,9 +52,9 @@ fn folded_chains_and_unions() {
         b"DELETE FROM t WHERE b BETWEEN ? AND a <> 1 AND a <> 'x' AND a <> 'y' AND a <> 'z' AND ? -- c",
         b"SELECT a IN (18446744073709551615, ?, ?) UNION ALL SELECT 1.5, 'a' UNION ALL SELECT 2.5, 'b' LIMIT 1",
     ];
-    for is_only_long in [false, true] {
+    for selection in [Selection::All, Selection::Long, Selection::PlainLists] {
         run(&samples, 20_000, |text| {
-            let (arena, limits) = (bumpalo::Bump::new(), Limits::for_event_loop(2, is_only_long));
+            let (arena, limits) = (bumpalo::Bump::new(), Limits::for_event_loop(2, selection));
             let Some(folded) = fold(text, Some(&[Value::Int(-1), Value::Int(-2)]), limits, &arena) else { return };
             assert!(folded.test_literals(|at, _| at < folded.literals.len()));
         });

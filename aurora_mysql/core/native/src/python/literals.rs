@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bumpalo::Bump;
-use pyo3::exceptions::PyUnicodeEncodeError;
+use pyo3::exceptions::{PyUnicodeEncodeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyString, PyTuple};
@@ -15,7 +15,7 @@ use super::statement::StatementCache;
 use super::text_rows::{TextRows, run_contained};
 use crate::collation::has_only_bytes_up_to;
 use crate::exec::cost::estimate_list_work;
-use crate::folding::{Limits, Run, fold};
+use crate::folding::{Limits, Run, Selection, fold};
 use crate::values::temporal::format_time;
 use crate::values::{Value, Values, encode_values, is_utf8};
 use crate::wire::literal_kinds::{classify, measure};
@@ -67,7 +67,7 @@ struct LongStatement {
     sample: Vec<u8>,
     bound: Vec<u8>,
     literals: Vec<u8>,
-    runs: Vec<(Vec<usize>, usize, usize)>,
+    runs: Vec<(Vec<usize>, usize, usize, bool)>,
     packed: Vec<Vec<u8>>,
     varying: BTreeSet<usize>,
     varying_in_size: BTreeSet<usize>,
@@ -119,11 +119,17 @@ pub fn fold_long_statement<'py>(
     values: Option<Bound<'py, PyTuple>>,
     max_byte: u8,
     long_units: usize,
-    is_only_long: bool,
+    selection: &str,
 ) -> PyResult<Option<Bound<'py, PyTuple>>> {
     let row = values.as_ref().map(encode_row).transpose()?;
     let size_bytes = sql.len() + row.as_ref().map_or(0, Vec::len);
-    let limits = Limits::for_event_loop(long_units, is_only_long);
+    let selection = match selection {
+        "all" => Selection::All,
+        "long" => Selection::Long,
+        "plain_lists" => Selection::PlainLists,
+        _ => return Err(PyValueError::new_err("unknown selection of runs")),
+    };
+    let limits = Limits::for_event_loop(long_units, selection);
     let found = run_contained(py, size_bytes, || read_long_statement(sql, row.as_deref(), max_byte, limits))?;
     let Some(it) = found else { return Ok(None) };
     let (sample, bound, literals) =

@@ -33,7 +33,7 @@ pub enum Type {
     Other,
 }
 
-/// The protocol's type code, flags, length and decimals, as `ResultColumn.value_format` returns them.
+/// The protocol's type code, flags, length and decimals, as `list_value_formats` returns them.
 pub type ValueFormat = (u8, u32, usize, usize);
 
 #[derive(Deserialize)]
