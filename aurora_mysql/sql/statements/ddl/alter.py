@@ -15,11 +15,8 @@ from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.rows.temporary_tables import next_temporary_id
 from aurora_mysql.errors import ER, MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.sql.functions.lookup import volatility_of
-from aurora_mysql.sql.functions.registry import FUNCTIONS, Volatility
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
-from aurora_mysql.sql.parse.ddl.stored_expressions import analyze_expression
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
@@ -42,7 +39,6 @@ from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.classification import (
     adds_unique_index,
     changes_used_default,
-    list_computed_defaults,
     must_block_writes,
     needs_new_id,
     would_mysql_copy,
@@ -53,6 +49,10 @@ from aurora_mysql.sql.statements.ddl.rows.evaluation import validate_checks
 from aurora_mysql.sql.statements.ddl.rows.in_place import can_alter_in_place
 from aurora_mysql.sql.statements.ddl.rows.online import process_rows
 from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild, Validation
+from aurora_mysql.sql.statements.ddl.rows.replication_safety import (
+    refuse_unordered_numbering,
+    refuse_unrepeatable_defaults,
+)
 from aurora_mysql.sql.statements.ddl.session_rules import (
     apply_implicit_timestamps,
     apply_session_defaults,
@@ -196,7 +196,9 @@ class _Alteration:
         blocks = must_block_writes(altered) or spec.blocks_writes or self._turn.has_table
         if blocks or not is_large:
             await self._turn.lock_table()
-        await self._refuse_unsafe_for_replicas()
+        await refuse_unrepeatable_defaults(run, altered)
+        if run.ctx.origin_server_id and await self._generates_ids():
+            await refuse_unordered_numbering(run, table)
         if spec.force_rebuild or (is_redefined and not await self._can_keep_rows(is_large)):
             return await self._rebuild(row_count, is_large=is_large, blocks=blocks)
         work = Validation(run, altered, is_online=is_large and not blocks, is_redefined=is_redefined)
@@ -212,20 +214,6 @@ class _Alteration:
 
         with report_missing_unique_key(run):
             return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
-
-    async def _refuse_unsafe_for_replicas(self) -> None:
-        """Raise 1674 if the statement would give the locked table other values on a replica than on its source."""
-        run, table = self._run, self._table
-        is_logged = run.engine.commit_log.binlog is not None and run.ctx.variables.get("sql_log_bin", True)
-        for position in list_computed_defaults(self._altered) if is_logged or run.ctx.origin_server_id else ():
-            column = self._altered.table.columns[position]
-            varies = any(_may_differ_on_replica(*call) for call in analyze_expression(column.default or "").calls)
-            if varies and await batches.count_rows(run, table):
-                raise mysql_error(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, column.name)
-        follows_source_order = run.ctx.origin_server_id and await self._generates_ids()
-        if follows_source_order and HIDDEN_KEY in table.position and await batches.count_rows(run, table) > 1:
-            reason = f"the source may have numbered the rows of '{table.name}' in another order"
-            raise MySQLError(ER.BINLOG_UNSAFE_SYSTEM_FUNCTION, "HY000", f"Statement is unsafe because {reason}")
 
     async def _can_keep_rows(self, is_large: bool) -> bool:
         run, table, altered = self._run, self._table, self._altered
@@ -318,10 +306,6 @@ class _Alteration:
             if outcome.table.id != table.id:
                 delta = replace(delta, next_table_id=outcome.table.id + 1)
             await run.commit(delta, outcome.statements, locked, outcome.changes)
-
-
-def _may_differ_on_replica(name: str, argument_count: int) -> bool:
-    return volatility_of(name, argument_count) is not Volatility.IMMUTABLE and not FUNCTIONS[name].is_replication_safe
 
 
 def _build_delta(run: DdlRun, new: Table, altered: AlteredTable) -> CatalogDelta:

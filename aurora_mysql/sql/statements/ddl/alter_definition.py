@@ -50,14 +50,6 @@ from aurora_mysql.sql.statements.ddl.table_builder import (
 )
 
 _DEFAULT_CHARSET = ("utf8mb4", "utf8mb4_0900_ai_ci")
-#: The errors of the clauses that drop a key or constraint, in the order in which the clauses run. They precede DROP
-#: COLUMN, which would implicitly drop keys and checks.
-_DROP_ERRORS = {
-    "drop foreign key": ER.CANT_DROP_FIELD_OR_KEY,
-    "drop check": ER.CHECK_CONSTRAINT_NOT_FOUND,
-    "drop key": ER.CANT_DROP_FIELD_OR_KEY,
-    "drop constraint": ER.CONSTRAINT_NOT_FOUND,
-}
 
 
 def alter_definition(
@@ -90,10 +82,10 @@ def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: 
     altered = AlteredTable(table, replace(table, columns=columns), {c.name.lower(): c.name for c in columns}, zone)
     altered.requests_copy = spec.modifiers.get("ALGORITHM") == "COPY"
     _apply_options(altered, spec)
-    for kind in _DROP_ERRORS:
+    for kind, drop in _DROPS.items():
         for action in spec.actions:
             if action.kind == kind:
-                _drop_constraint(altered, action)
+                drop(altered, action.name)
     for action in spec.actions:
         if action.kind == "drop column":
             _drop_column(altered, action, spec, catalog)
@@ -265,14 +257,18 @@ def _build_changed_column(altered: AlteredTable, action: AlterAction) -> Column:
         return replace(old, name=check_column_name(action.new_name))
     charset = (table.charset, table.collation)
     column = build_column(action.column, charset, altered.zone, primary=_is_primary(table, old.name))
-    for fk in table.foreign_keys if old.nullable and not column.nullable else ():
-        if old.name in fk.columns and "SET NULL" in (fk.on_delete, fk.on_update):
-            raise mysql_error(ER.FK_COLUMN_NOT_NULL, column.name, fk.name)
+    _refuse_required_foreign_key(table, old, column)
     refuse_srid_change(table, old, column)
     if is_virtual(old) != is_virtual(column):
         raise mysql_error(ER.UNSUPPORTED_ACTION_ON_GENERATED_COLUMN, "Changing the STORED status")
     _mark_redefined(altered, old)
     return column
+
+
+def _refuse_required_foreign_key(table: Table, old: Column, new: Column) -> None:
+    for fk in table.foreign_keys:
+        if old.name in fk.columns and old.nullable and not new.nullable and "SET NULL" in (fk.on_delete, fk.on_update):
+            raise mysql_error(ER.FK_COLUMN_NOT_NULL, new.name, fk.name)
 
 
 def _mark_redefined(altered: AlteredTable, column: Column) -> None:
@@ -391,22 +387,49 @@ def _set_key_visibility(altered: AlteredTable, action: AlterAction) -> None:
     altered.table = replace(altered.table, indexes=tuple(changed if i is index else i for i in altered.table.indexes))
 
 
-def _drop_constraint(altered: AlteredTable, action: AlterAction) -> None:
-    """Drop a foreign key, a check or a key. DROP CONSTRAINT looks for its name in that order."""
-    table, name = altered.table, action.name.lower()
-    is_any = action.kind == "drop constraint"
-    index = _find_index(altered, name)
-    if (is_any or action.kind == "drop foreign key") and any(fk.name.lower() == name for fk in table.foreign_keys):
-        altered.table = replace(table, foreign_keys=tuple(fk for fk in table.foreign_keys if fk.name.lower() != name))
-    elif (is_any or action.kind == "drop check") and any(check.name.lower() == name for check in table.checks):
-        altered.table = replace(table, checks=tuple(check for check in table.checks if check.name.lower() != name))
-    elif index is not None and (action.kind == "drop key" or (is_any and index.declared_unique)):
-        hidden = {one.lower() for one in index.columns if one.startswith(FUNCTIONAL_PREFIX)}
-        altered.origin = {new: old for new, old in altered.origin.items() if new not in hidden}
-        columns = tuple(c for c in table.columns if c.name.lower() not in hidden)
-        altered.table = replace(table, columns=columns, indexes=tuple(i for i in table.indexes if i is not index))
+def _drop_foreign_key(altered: AlteredTable, name: str) -> None:
+    remaining = tuple(fk for fk in altered.table.foreign_keys if fk.name.lower() != name.lower())
+    if len(remaining) == len(altered.table.foreign_keys):
+        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, name)
+    altered.table = replace(altered.table, foreign_keys=remaining)
+
+
+def _drop_check(altered: AlteredTable, name: str) -> None:
+    remaining = tuple(check for check in altered.table.checks if check.name.lower() != name.lower())
+    if len(remaining) == len(altered.table.checks):
+        raise mysql_error(ER.CHECK_CONSTRAINT_NOT_FOUND, name)
+    altered.table = replace(altered.table, checks=remaining)
+
+
+def _drop_key(altered: AlteredTable, name: str) -> None:
+    if (index := _find_index(altered, name)) is None:
+        raise mysql_error(ER.CANT_DROP_FIELD_OR_KEY, name)
+    table = altered.table
+    hidden = {one.lower() for one in index.columns if one.startswith(FUNCTIONAL_PREFIX)}
+    altered.origin = {new: old for new, old in altered.origin.items() if new not in hidden}
+    columns = tuple(c for c in table.columns if c.name.lower() not in hidden)
+    altered.table = replace(table, columns=columns, indexes=tuple(i for i in table.indexes if i is not index))
+
+
+def _drop_constraint(altered: AlteredTable, name: str) -> None:
+    if any(fk.name.lower() == name.lower() for fk in altered.table.foreign_keys):
+        _drop_foreign_key(altered, name)
+    elif any(check.name.lower() == name.lower() for check in altered.table.checks):
+        _drop_check(altered, name)
+    elif (index := _find_index(altered, name)) is not None and index.declared_unique:
+        _drop_key(altered, name)
     else:
-        raise mysql_error(_DROP_ERRORS[action.kind], action.name)
+        raise mysql_error(ER.CONSTRAINT_NOT_FOUND, name)
+
+
+#: The clauses that drop a key or constraint, in the order in which they run. They precede DROP COLUMN, which would
+#: implicitly drop keys and checks.
+_DROPS = {
+    "drop foreign key": _drop_foreign_key,
+    "drop check": _drop_check,
+    "drop key": _drop_key,
+    "drop constraint": _drop_constraint,
+}
 
 
 def _set_check_enforcement(altered: AlteredTable, action: AlterAction) -> None:

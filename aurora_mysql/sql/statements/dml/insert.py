@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import cached_property, partial
 from itertools import takewhile
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from sqlglot import exp
 
@@ -161,10 +161,16 @@ def _compile_assignment(
     return Assignment(table.position[column.name.lower()], expression)
 
 
+@runtime_checkable
+class SpoolingQuery(Protocol):
+    """A query plan that can return a large result without a Python object for each value."""
+
+    async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool: ...
+
+
 async def read_query(query: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> WriteInput:
     """Run a query whose rows are going to be inserted."""
-    # `run_spooled` can return a large result without a Python object for each value.
-    result: Result | RowSpool = await getattr(query, "run_spooled", query.run)(ctx, tx, params)
+    result = await (query.run_spooled if isinstance(query, SpoolingQuery) else query.run)(ctx, tx, params)
     if isinstance(result, RowSpool):
         return result
     assert isinstance(result, ResultSet)

@@ -37,7 +37,10 @@ _Source = int | RowExpression | None
 
 
 class ValuesEvaluator:
-    """Computes the columns of the `rows` with some `numbers`. No value may depend on a column or on another row."""
+    """Computes the columns of the `rows` with some `numbers`. No value may depend on a column or on another row.
+
+    The caller limits `numbers` to one batch, because all their literals become Python values and go into one query.
+    """
 
     def __init__(self, rows: TextRows, numbers: range, plan_ctx: PlanContext) -> None:
         literals = rows.list_literals(numbers.start, numbers.stop, BytesLiteral)
