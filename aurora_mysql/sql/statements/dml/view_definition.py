@@ -104,14 +104,16 @@ def list_merged_names(view: View, catalog: Catalog) -> list[tuple[str, str]]:
     """Return the names of `view` and of the tables and views that MySQL merges with it into a statement."""
     names = [(view.database, view.name)]
     for name in names:
-        inner = catalog.views.get(name)
-        if (
-            inner
-            and inner.algorithm != "TEMPTABLE"
-            and isinstance(select := parse_view_definition(inner, catalog), exp.Select)
-        ):
-            names.extend({(node.text("db"), node.name) for node in _list_merged_tables(select)} - set(names))
+        if name in catalog.views:
+            names.extend(_find_merged_sources(catalog.views[name], catalog) - set(names))
     return names
+
+
+def _find_merged_sources(view: View, catalog: Catalog) -> set[tuple[str, str]]:
+    """Return the names in the FROM clause of `view`, or none if MySQL doesn't merge it."""
+    if view.algorithm == "TEMPTABLE" or not isinstance(select := parse_view_definition(view, catalog), exp.Select):
+        return set()
+    return {(node.text("db"), node.name) for node in _list_merged_tables(select)}
 
 
 def is_updatable(view: View, ctx: SessionContext, services: InstanceServices) -> bool:
@@ -130,10 +132,7 @@ def is_updatable(view: View, ctx: SessionContext, services: InstanceServices) ->
 def _lacks_merged_table(view: View, services: InstanceServices) -> bool:
     """Return True if `view` has the form of an updatable view, but one of its tables no longer exists."""
     catalog = services.engine.catalog
-    select = parse_view_definition(view, catalog)
-    if view.algorithm == "TEMPTABLE" or not isinstance(select, exp.Select):
-        return False
-    keys = {(node.text("db"), node.name) for node in _list_merged_tables(select) if node.text("db")}
+    keys = [(database, name) for database, name in _find_merged_sources(view, catalog) if database]
     return any(
         key not in catalog.tables and key not in catalog.views and not services.system_tables.find(*key) for key in keys
     )

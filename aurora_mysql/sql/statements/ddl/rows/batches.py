@@ -96,8 +96,7 @@ def to_rows(table: Table, batch: pa.Table) -> list[Row]:
 
 
 def to_keys(table: Table, batch: pa.Table) -> list[KeyValues]:
-    positions = [table.position[name.lower()] for name in table.key_columns]
-    return list(zip(*(to_values(table.columns[at], batch.column(at)) for at in positions), strict=True))
+    return list(zip(*(to_values(table.columns[at], batch.column(at)) for at in table.key_positions), strict=True))
 
 
 def to_logged_rows(table: Table, batch: pa.Table) -> Sequence[Row]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import codecs
 import sys
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.collations.charsets import get_charset
@@ -124,11 +126,6 @@ class LineWriter:
         self._special_quoted = {c for c in (d.escaped, d.enclosed, "\0") if c}
         self._special_unquoted = {c for c in (d.escaped, d.field_end[:1], d.line_end[:1], d.enclosed, "\0") if c}
 
-    @classmethod
-    def for_result(cls, delimiters: Delimiters, codec: str, columns: Sequence[ResultColumn]) -> LineWriter:
-        text_columns = [not column.flags & NUM or column.type_code in _TEMPORAL for column in columns]
-        return cls(delimiters, codec, text_columns, columns)
-
     def format_lines(self, rows: Sequence[Sequence[Value]]) -> bytes:
         return b"".join([self.format_line(row) for row in rows])
 
@@ -157,7 +154,21 @@ class LineWriter:
         return "".join(escape + ("0" if c == "\0" else c) if c in special else c for c in text)
 
 
-async def read_blocks(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]], None]:
+async def export_rows(
+    result: ResultSet, delimiters: Delimiters, codec: str, write: Callable[[bytes], Awaitable[object]]
+) -> int:
+    """Pass a query's rows to `write` as blocks of lines, and return the number of rows."""
+    text_columns = [not column.flags & NUM or column.type_code in _TEMPORAL for column in result.columns]
+    writer = LineWriter(delimiters, codec, text_columns, result.columns)
+    row_count = 0
+    async with aclosing(_read_blocks(result)) as blocks:
+        async for rows in blocks:
+            await write(await asyncio.to_thread(writer.format_lines, rows))
+            row_count += len(rows)
+    return row_count
+
+
+async def _read_blocks(result: ResultSet) -> AsyncGenerator[Sequence[Sequence[Value]], None]:
     """Yield a query's rows in blocks, and close its stream at the end."""
     if isinstance(result.rows, Sequence):
         for start in range(0, len(result.rows), _ROWS_PER_BLOCK):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
 
@@ -18,13 +17,7 @@ from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.statements.dml.files.delimited import (
-    Delimiters,
-    LineWriter,
-    parse_charset,
-    parse_delimiters,
-    read_blocks,
-)
+from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, export_rows, parse_charset, parse_delimiters
 from aurora_mysql.sql.statements.dml.files.s3.export import export_to_s3, parse_target
 from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_output_file
 from aurora_mysql.sql.statements.select.planner import parse_shape, plan_select
@@ -102,15 +95,10 @@ async def _export_to_file(
     path = resolve_output_file(name, plan_ctx, ctx)
     result = await run_query()
     assert isinstance(result, ResultSet)
-    writer = LineWriter.for_result(delimiters, codec, result.columns)
-    count = 0
     incomplete = path.with_name(f".{path.name}.{ctx.connection_id}")
     try:
         with incomplete.open("wb") as file:
-            async with aclosing(read_blocks(result)) as blocks:
-                async for rows in blocks:
-                    await asyncio.to_thread(_write, file.fileno(), writer, rows)
-                    count += len(rows)
+            count = await export_rows(result, delimiters, codec, partial(asyncio.to_thread, file.write))
         if delimiters is _DUMPFILE and count > 1:
             raise mysql_error(ER.TOO_MANY_ROWS)
         incomplete.chmod(0o640)
@@ -120,9 +108,3 @@ async def _export_to_file(
     finally:
         incomplete.unlink(missing_ok=True)
     return Ok(count)
-
-
-def _write(file: int, writer: LineWriter, rows: Sequence[Sequence[Value]]) -> None:
-    data = memoryview(writer.format_lines(rows))
-    while data:
-        data = data[os.write(file, data) :]

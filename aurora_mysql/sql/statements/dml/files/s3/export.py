@@ -7,7 +7,6 @@ import json
 import logging
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import aclosing
 from dataclasses import dataclass
 
 from aurora_mysql.errors import unsupported
@@ -17,9 +16,9 @@ from aurora_mysql.sql.result import Ok, Result, ResultSet
 from aurora_mysql.sql.statements.dml.files.delimited import (
     Delimiters,
     LineWriter,
+    export_rows,
     parse_charset,
     parse_delimiters,
-    read_blocks,
 )
 from aurora_mysql.sql.statements.dml.files.s3.requests import MAX_OBJECTS, S3Requests, s3_error
 from aurora_mysql.storage.buckets.access import BucketAccess, ObjectName
@@ -75,17 +74,13 @@ async def export_to_s3(
         raise s3_error(f"s3://{prefix.bucket}/{min(earlier)} already exists; use OVERWRITE ON to replace it")
     result = await run_query()
     assert isinstance(result, ResultSet)
-    writer = LineWriter.for_result(target.delimiters, target.codec, result.columns)
     header = b""
     if target.has_header:
         names = [column.name for column in result.columns]
         header = LineWriter(target.delimiters, target.codec, [True] * len(names)).format_line(names)
-    upload, row_count = _Upload(requests, bucket, prefix, header), 0
+    upload = _Upload(requests, bucket, prefix, header)
     try:
-        async with aclosing(read_blocks(result)) as blocks:
-            async for rows in blocks:
-                await upload.add(await asyncio.to_thread(writer.format_lines, rows))
-                row_count += len(rows)
+        row_count = await export_rows(result, target.delimiters, target.codec, upload.add)
         written = await upload.finish()
     finally:
         upload.abort()
