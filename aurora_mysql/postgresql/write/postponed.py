@@ -14,11 +14,8 @@ from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.write.violations import describe_foreign_key
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.row_writer.foreign_keys import (
-    ForeignKeyError,
-    build_postponed_error,
-    recheck_violation,
-)
+from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError, build_postponed_error
+from aurora_mysql.sql.statements.row_writer.postponed_keys import recheck_violation
 
 
 async def check_postponed(

@@ -46,7 +46,8 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.statements.admin.xa import parse_xid
-from aurora_mysql.sql.statements.row_writer.foreign_keys import build_postponed_error, recheck_violation
+from aurora_mysql.sql.statements.row_writer.foreign_keys import build_postponed_error
+from aurora_mysql.sql.statements.row_writer.postponed_keys import recheck_violation
 
 #: A full disk, a lost quorum, lock conflicts, an interruption, an undecided XA commit and a lost writer role.
 TEMPORARY_ERRORS = frozenset(
