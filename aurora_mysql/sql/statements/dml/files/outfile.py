@@ -98,7 +98,7 @@ async def _export_to_file(
     incomplete = path.with_name(f".{path.name}.{ctx.connection_id}")
     try:
         with incomplete.open("wb") as file:
-            count = await export_rows(result, delimiters, codec, partial(asyncio.to_thread, file.write))
+            count = await export_rows(result, delimiters, codec, lambda lines: asyncio.to_thread(file.write, lines))
         if delimiters is _DUMPFILE and count > 1:
             raise mysql_error(ER.TOO_MANY_ROWS)
         incomplete.chmod(0o640)
