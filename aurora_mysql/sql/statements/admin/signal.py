@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.routines.conditions import build_signal, read_diagnostics, report_unhandled
 from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
@@ -19,6 +20,8 @@ def plan_diagnostics(statement: Statement, plan_ctx: PlanContext) -> Plan:
         MySQLError: 1064, 1327 for a reference to a local variable, 1646.
     """
     body = BodyParser(statement.text.rstrip("; "), "PROCEDURE", [], ansi_quotes=plan_ctx.settings.ansi_quotes).parse()
+    if not isinstance(body, Signal | Diagnostics):  # The first word was the label of a block or loop.
+        raise syntax_error(statement.text, 0)
 
     async def run(ctx: SessionContext) -> None:
         assert plan_ctx.services.run_inner is not None
@@ -26,7 +29,6 @@ def plan_diagnostics(statement: Statement, plan_ctx: PlanContext) -> Plan:
         if isinstance(body, Signal):
             report_unhandled(await build_signal(body, variables), ctx)
         else:
-            assert isinstance(body, Diagnostics)
             await read_diagnostics(body, variables)
 
     return ActionPlan(run)
