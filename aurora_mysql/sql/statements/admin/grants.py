@@ -103,11 +103,12 @@ def _check_level(plan_ctx: PlanContext, requested: PrivilegeList, database: str,
     """Check that the static privileges exist at the level."""
     if database.lower() == "information_schema":
         raise mysql_error(ER.DBACCESS_DENIED_ERROR, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
-    existing = privileges_at_level(database, table, plan_ctx.catalog.engine_version)
-    misplaced = requested.names.intersection(STATIC_PRIVILEGES) - existing
-    if (requested.columns and (not table or parse_routine_level(table) is not None)) or (misplaced and table):
+    if requested.columns and (not table or parse_routine_level(table) is not None):
         raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
-    if misplaced:
+    existing = privileges_at_level(database, table, plan_ctx.catalog.engine_version)
+    if requested.names.intersection(STATIC_PRIVILEGES) - existing:
+        if table:
+            raise mysql_error(ER.ILLEGAL_GRANT_FOR_TABLE)
         raise mysql_error(ER.WRONG_USAGE, "DB GRANT", "GLOBAL PRIVILEGES")
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
 from aurora_mysql.catalog.collations.mariadb import describe_replacement
-from aurora_mysql.catalog.model import CatalogDelta, VariableValue
+from aurora_mysql.catalog.model import VariableValue
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ER, mysql_error
@@ -32,6 +32,7 @@ from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value, drop_collat
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.statements.admin.accounts import raise_or_warn
 from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.admin.persist import persist_variables
 from aurora_mysql.sql.statements.admin.roles import check_mandatory
 from aurora_mysql.sql.statements.transactions import statements
 
@@ -149,7 +150,7 @@ class SetPlan:
                 if setting.kind == "global" and setting.name in SERVER_MODES:
                     transient |= {name for name, is_on in value.items() if not is_on}
         if persisted:
-            await _persist(services, ctx, persisted, transient)
+            await persist_variables(services, ctx, persisted, transient)
         if "log_bin" in persisted and services.binlog is not None:
             await services.binlog.apply_setting(ctx)
 
@@ -321,44 +322,13 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     async def run(ctx: SessionContext) -> None:
         persisted = [key for key in plan_ctx.engine.catalog.globals if not key.startswith(RDS_SETTING_PREFIX)]
+        removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
         if name and name not in persisted:
             raise_or_warn(ctx, mysql_error(ER.VAR_DOES_NOT_EXIST, name), lenient=if_exists)
-        elif removed := [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]:
-            await _persist(plan_ctx.services, ctx, dict.fromkeys(removed), ())
+        elif removed:
+            await persist_variables(plan_ctx.services, ctx, dict.fromkeys(removed), ())
 
     return ActionPlan(run)
-
-
-async def _persist(
-    services: InstanceServices, ctx: SessionContext, values: Mapping[str, VariableValue], transient: Collection[str]
-) -> None:
-    """Store validated global values in the catalog, which takes them to every instance and through failovers.
-
-    They take effect on this instance before this returns. None removes a value. The `transient` values are removed
-    again once they are in the log, so they reach only the running instances.
-
-    Raises:
-        MySQLError: 1836 on a reader, 1205 if running writes don't end, or an error of the commit.
-    """
-    engine = services.engine
-    if not engine.is_writer:
-        raise mysql_error(ER.READ_ONLY_MODE)
-    stops_writes = any(
-        values.get(name) and not services.variables.global_value(name) for name in ("read_only", "super_read_only")
-    )
-    # Backup and cutover scripts set the modes while they hold FLUSH TABLES WITH READ LOCK.
-    ignores_read_lock = values.keys() <= set(SERVER_MODES)
-    owner = engine.locks.create_owner(ctx)
-    try:
-        if stops_writes:  # Wait for schema changes, WRITE table locks and commits in flight.
-            await engine.global_read_lock.acquire(owner, engine.get_metadata_timeout_s(ctx))
-            await engine.commit_log.settled()
-        async with engine.schema.with_internal_change(ctx, ignores_read_lock=ignores_read_lock or stops_writes):
-            await engine.schema.commit(ctx, CatalogDelta(globals=dict(values)), ())
-            if transient:
-                await engine.schema.commit(ctx, CatalogDelta(globals=dict.fromkeys(transient)), ())
-    finally:
-        engine.locks.release_all(owner)
 
 
 async def _evaluate_all(

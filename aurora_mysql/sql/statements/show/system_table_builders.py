@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
+from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, Refresh, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.scan import ListRows, Scan
 
@@ -68,9 +67,10 @@ class SystemDatabase:
         list_rows: ListRows = no_rows,
         *,
         is_filtered: bool = False,
-        **options: Any,
+        refreshes: Mapping[str, Refresh] | None = None,
+        load: Callable[[SessionContext, InstanceServices], Awaitable[list[Row]]] | None = None,
     ) -> None:
-        """Add a table. Its scans get a name filter only if it `is_filtered`. `options` are fields of `SystemTable`.
+        """Add a table. Its scans get a name filter only if it `is_filtered`. `SystemTable` describes the other options.
 
         A table that replaces an empty one keeps the columns that `headings` lacks, which hold 0 if they are numeric
         and otherwise NULL. Without any `headings`, `list_rows` supplies all of them.
@@ -85,13 +85,20 @@ class SystemDatabase:
             rows = list_rows(Scan(ctx, services, name_filter))
             return [(*row, *padding) for row in rows] if padding else rows
 
-        self.tables[name] = SystemTable(columns + missing, read, read if is_filtered else None, **options)
+        self.tables[name] = SystemTable(columns + missing, read, read if is_filtered else None, refreshes or {}, load)
 
-    def table(self, name: str, headings: Sequence[Heading] = (), **options: Any) -> Callable[[ListRows], ListRows]:
+    def table(
+        self,
+        name: str,
+        headings: Sequence[Heading] = (),
+        *,
+        is_filtered: bool = False,
+        refreshes: Mapping[str, Refresh] | None = None,
+    ) -> Callable[[ListRows], ListRows]:
         """Return a decorator that adds a table with the rows of the decorated function. See :meth:`add`."""
 
         def register(list_rows: ListRows) -> ListRows:
-            self.add(name, headings, list_rows, **options)
+            self.add(name, headings, list_rows, is_filtered=is_filtered, refreshes=refreshes)
             return list_rows
 
         return register

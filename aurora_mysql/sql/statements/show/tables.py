@@ -200,8 +200,8 @@ def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) ->
     is_temporary = _is_temporary(plan_ctx, resolved)
 
     def select(values: tuple[Any, ...]) -> tuple[Any, ...]:
-        """Omit Collation, Privileges and Comment unless the statement has FULL."""
-        return values if full else values[:2] + values[3:7]
+        field, kind, _collation, null, key, default, extra, _privileges, _comment = values
+        return values if full else (field, kind, null, key, default, extra)
 
     def rows(scan: Scan) -> list[Row]:
         columns: Sequence[Column]
@@ -214,7 +214,8 @@ def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) ->
             privileges_on = scan.visibility.column_privileges(resolved.database, resolved.name)
         result: list[Row] = []
         for c in columns:
-            if privileges := ALL_PRIVILEGES if privileges_on is None else privileges_on(c.name):
+            privileges = ALL_PRIVILEGES if privileges_on is None else privileges_on(c.name)
+            if privileges:
                 key = column_key(resolved, c) if isinstance(resolved, Table) else ""
                 definition = c.name, type_text(c.type), c.type.collation, "YES" if c.nullable else "NO", key
                 result.append(select((*definition, default_text(c), extra_text(c), privileges, c.comment)))

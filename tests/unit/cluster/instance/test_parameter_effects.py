@@ -13,7 +13,7 @@ from aurora_mysql.catalog.account_controls import DAY_S
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.query_logs.service import LogOptions, QueryLogs
-from aurora_mysql.sql.statements.admin.users import ReusePolicy
+from aurora_mysql.sql.statements.admin.password_history import ReusePolicy
 from tests.support.cluster import wait_for
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import count_native, list_waiters, use_core_at_once, wait_until_applied

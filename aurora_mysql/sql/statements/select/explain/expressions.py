@@ -2,29 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bound_tree.calls import Call, Cast, PythonCall, Random
 from aurora_mysql.sql.bound_tree.conversions import CollationKey
-from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Constant, Expr, Let, Parameter, share
+from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Constant, Expr, Let, Parameter
 from aurora_mysql.sql.bound_tree.groups import GroupKey, RollupFlags
 from aurora_mysql.sql.bound_tree.index_searches import TextSearch
-from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, Or, negate
+from aurora_mysql.sql.bound_tree.predicates import And, Comparison, InList, Or
 from aurora_mysql.sql.bound_tree.queries import Select
 from aurora_mysql.sql.bound_tree.relations import Source
 from aurora_mysql.sql.bound_tree.sources import TableSource
-from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, QueryComparison, Subquery
-from aurora_mysql.sql.lower.rows.expansion import RowContext
-from aurora_mysql.sql.lower.rows.expressions import is_primitive
+from aurora_mysql.sql.bound_tree.subqueries import Exists, Subquery
 from aurora_mysql.sql.lower.rows.nodes import Accumulator, CurrentTime, Relevance, WindowCall
-from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
-from aurora_mysql.sql.lower.rows.rules import expand
 from aurora_mysql.sql.parse.tokens.statement import to_literal
-from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.searches import Range
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.trace import Trace
+from aurora_mysql.sql.statements.select.explain.row_nodes import simplify
 
 _SIGNS = {"add": "+", "subtract": "-", "multiply": "*", "divide": "/", "modulo": "%", "like": "like"}
 _CALL_NAMES = {PythonCall: "function", CurrentTime: "now", Random: "rand", Relevance: "match", TextSearch: "against"}
@@ -104,33 +100,3 @@ def _name_operation(expr: Expr) -> str:
     if isinstance(expr, Call):
         return expr.opcode.name
     return _CALL_NAMES.get(type(expr), type(expr).__name__.lower())
-
-
-def simplify(context: RowContext, e: Expr, merged: Merged) -> Expr:
-    """Expand `e` until the compiler would take it as it is, or refuse it. Its arguments are not expanded."""
-    try:
-        while True:
-            e = resolve(e, merged)
-            if isinstance(e, InQuery):  # Most conditions need only the search for a match.
-                e = share(e.args, Exists(e.type, query=e.searches[0]))
-            elif isinstance(e, QueryComparison) and _is_not_in(e):
-                e = negate(share(e.args, Exists(e.type, query=e.searches[0])))
-            elif is_primitive(e):
-                return e
-            else:
-                e = expand(context, e)
-    except NeedsDuckDB:
-        return e
-
-
-def _is_not_in(e: QueryComparison) -> bool:
-    """Return True for ``<> ALL`` in the form in which IN would be an `InQuery`."""
-    is_plain = isinstance(e.test, Comparison) and e.test.args[0] is e.args[0]
-    return e.operation == "all" and e.operator == "<>" and is_plain
-
-
-def list_computed(context: RowContext, values: Iterable[Expr], kind: type[Expr]) -> Iterator[Expr]:
-    """Yield the accumulators or window calls from which the `values` of a block are derived."""
-    for value in values:
-        e = simplify(context, value, {})
-        yield from [e] if isinstance(e, kind) else list_computed(context, e.args, kind)

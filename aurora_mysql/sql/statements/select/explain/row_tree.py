@@ -10,7 +10,8 @@ from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.lower.rows.nodes import Accumulator, WindowCall
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
-from aurora_mysql.sql.statements.select.explain.expressions import ExpressionWriter, list_computed
+from aurora_mysql.sql.statements.select.explain.expressions import ExpressionWriter
+from aurora_mysql.sql.statements.select.explain.row_nodes import list_computed
 from aurora_mysql.sql.statements.select.explain.traditional import classify_search, find_wrapped, list_subqueries
 from aurora_mysql.sql.statements.select.explain.tree import nest_lines
 

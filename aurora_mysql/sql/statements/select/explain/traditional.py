@@ -19,7 +19,7 @@ from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop
 from aurora_mysql.sql.plan.restrictions import Restriction
 from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.result_types import character_bytes
-from aurora_mysql.sql.statements.select.explain.expressions import simplify
+from aurora_mysql.sql.statements.select.explain.row_nodes import simplify
 
 _BYTES = {"tinyint": 1, "smallint": 2, "mediumint": 3, "int": 4, "bigint": 8, "date": 3, "datetime": 5, "year": 1}
 

@@ -82,7 +82,9 @@ def _render(node: _PlanNode, tables: Mapping[str, str], result: Sequence[str]) -
             lines = nest_lines(title, lines)
     if name in ("SEQ_SCAN", "TABLE_SCAN") or (name == "PROJECTION" and len(children) == 1):
         return lines, items("Projections")
-    return lines, items("Groups") + items("Aggregates") if name.endswith("GROUP_BY") else below
+    if name.endswith("GROUP_BY"):
+        return lines, [*items("Groups"), *items("Aggregates")]
+    return lines, below
 
 
 def _describe(
