@@ -189,9 +189,8 @@ def _parse_grantor(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[Account, ro
 
 def _check_grantor(catalog: Catalog, account: Account, choice: roles.RoleSelector | None) -> None:
     """Validate an AS clause. It only passes on the account's partial revokes, and no account has any."""
-    if account not in catalog.users:
-        raise mysql_error(ER.UKNOWN_AUTH_ID_OR_ACCESS_DENIED_FOR_GRANT_AS)
     try:
+        roles.check_accounts_exist(catalog, [account])
         if choice is not None:
             choice(account, granted_roles(catalog, account))
     except MySQLError:
@@ -262,8 +261,7 @@ def plan_revoke(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 if held is not None:
                     grants[(*account, database, table)] = _subtract_privileges(held, removed, catalog.engine_version)
         for name in unknown:
-            warning = mysql_error(ER.WARN_DA_PRIVILEGE_NOT_REGISTERED, name)
-            ctx.warn("Warning", warning.errno, warning.message)
+            raise_or_warn(ctx, mysql_error(ER.WARN_DA_PRIVILEGE_NOT_REGISTERED, name), lenient=True)
         return CatalogDelta(grants=grants)
 
     return schema_plan(plan_ctx, delta)

@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext, Privilege
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX, RETENTION_KEY
 from aurora_mysql.sql.context.variables.log_variables import GENERAL, SLOW
+from aurora_mysql.sql.parse.ddl.columns import parse_enclosed_list
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
@@ -70,10 +71,7 @@ def _parse_arguments(name: str, cur: TokenCursor) -> list[str]:
             raise cur.syntax_error()
         return cur.text_between(start, cur.position)
 
-    arguments = []
-    if cur.accept_op("(") and not cur.accept_op(")"):
-        arguments = cur.parse_list(parse_argument)
-        cur.expect_op(")")
+    arguments = parse_enclosed_list(cur, parse_argument, allow_empty=True) if cur.peek_op("(") else []
     cur.expect_end()
     expected = len(routine_program(RDS_PROCEDURES[name]).parameters)
     if len(arguments) != expected:

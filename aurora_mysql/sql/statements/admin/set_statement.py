@@ -27,7 +27,7 @@ from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSI
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, Statement, query_for_value, split
+from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, query_for_value, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value, drop_collation
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.statements.admin.accounts import raise_or_warn
@@ -194,7 +194,7 @@ class DoPlan:
         self._services, self._text = services, text
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        await _evaluate(self._text, self._services, ctx, tx)
+        await _select(self._text, self._services, ctx, tx)
         return Ok()
 
 
@@ -291,26 +291,23 @@ def _resolve_names(collation: str, value: Value) -> tuple[str, str]:
     known = get_charset("utf8mb4" if charset == "default" else charset)
     if known.name in WIDE_CHARSETS:
         raise mysql_error(ER.WRONG_VALUE_FOR_VAR, "character_set_client", known.name)
-    chosen = get_collation(collation) if collation else None
-    if chosen is not None and chosen.charset != known.name:
+    chosen = get_collation(collation or known.default_collation)
+    if chosen.charset != known.name:
         raise mysql_error(ER.COLLATION_CHARSET_MISMATCH, chosen.name, known.name)
-    return known.name, chosen.name if chosen is not None else known.default_collation
+    return known.name, chosen.name
 
 
 def _parse_expression(cur: TokenCursor) -> str:
     """Return the source text of the expression up to the next top-level comma."""
     start = cur.position
     depth = 0
-    while not cur.at_end:
-        if depth == 0 and cur.peek_op(",", ";"):
-            break
+    while not cur.at_end and (depth or not cur.peek_op(",", ";")):
         token = cur.next()
         if token.kind == "op":
             depth += (token.text == "(") - (token.text == ")")
-    text = cur.text_between(start, cur.position)
-    if not text:
+    if cur.position == start:
         raise cur.syntax_error()
-    return text
+    return cur.text_between(start, cur.position)
 
 
 def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -338,35 +335,26 @@ async def _evaluate_all(
     with_subqueries = sum(_SUBQUERY.search(text) is not None for text in texts)
     # Assignments within expressions rely on being evaluated one after the other.
     if with_subqueries < 2 or any(":=" in text for text in texts):
-        return [await _evaluate(text, services, ctx, tx) for text in texts]
-    return await _fetch_values(await _query_for(f"\nAS {STORED_VALUE}, ".join(texts), ctx), services, ctx, tx)
+        return [(await _select(text, services, ctx, tx))[0] for text in texts]
+    return await _select(f"\nAS {STORED_VALUE}, ".join(texts), services, ctx, tx)
 
 
-async def _fetch_values(
-    query: Statement, services: InstanceServices, ctx: SessionContext, tx: Transaction | None
-) -> list[Value]:
+async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Value:
+    """Evaluate a scalar expression as ``SELECT <text>``, with the session's privileges. It runs in the session's
+    transaction or in one that is committed, because stored functions may write."""
+    return drop_collation((await _select(text, services, ctx, None))[0])
+
+
+async def _select(text: str, services: InstanceServices, ctx: SessionContext, tx: Transaction | None) -> list[Value]:
+    """Return the values of a select list."""
+    # Bypass the cache of stored program expressions: clients can send any number of expressions, of any size.
+    read = partial(query_for_value, text, ansi_quotes=ctx.settings.ansi_quotes)
+    query = await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
+    if len(query.tokens) == 4 and 1 in query.literals:
+        return [query.literals[1][1]]
     assert services.run_inner is not None
     wire_format, ctx.activity.wire_format = ctx.activity.wire_format, ""
     try:
         return await query_values(query, services.run_inner, ctx, tx if ctx.is_in_substatement else None)
     finally:
         ctx.activity.wire_format = wire_format
-
-
-async def _query_for(text: str, ctx: SessionContext) -> Statement:
-    # Bypass the cache of stored program expressions: clients can send any number of expressions, of any size.
-    read = partial(query_for_value, text, ansi_quotes=ctx.settings.ansi_quotes)
-    return await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
-
-
-async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Value:
-    """Evaluate a scalar expression as ``SELECT <text>``, with the session's privileges. It runs in the session's
-    transaction or in one that is committed, because stored functions may write."""
-    return drop_collation(await _evaluate(text, services, ctx, None))
-
-
-async def _evaluate(text: str, services: InstanceServices, ctx: SessionContext, tx: Transaction | None) -> Value:
-    query = await _query_for(text, ctx)
-    if len(query.tokens) == 4 and 1 in query.literals:
-        return query.literals[1][1]
-    return (await _fetch_values(query, services, ctx, tx))[0]

@@ -96,19 +96,12 @@ def extra_text(column: Column) -> str:
 def column_key(table: Table, column: Column) -> str:
     """Return the Key column of SHOW COLUMNS: PRI, UNI, MUL or ''."""
     name = column.name.lower()
-    key = ""
-    unique_as_primary = table.key_index if table.primary is None else None
-    for index in table.indexes:
-        columns = [c.lower() for c in index.columns]
-        if index.name == "PRIMARY" or (index is unique_as_primary):
-            if name in columns:
-                return "PRI"
-        elif columns[0] == name:
-            if index.unique and len(columns) == 1:
-                key = "UNI"
-            elif not key:
-                key = "MUL"
-    return key
+    if table.key_index is not None and name in map(str.lower, table.key_index.columns):
+        return "PRI"
+    indexes = [index for index in table.indexes if index.columns[0].lower() == name]
+    if any(index.unique and len(index.columns) == 1 for index in indexes):
+        return "UNI"
+    return "MUL" if indexes else ""
 
 
 def column_line(column: Column, table: Table, zone: dt.tzinfo, *, for_mariadb: bool = False) -> str:

@@ -182,14 +182,14 @@ def _volume_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
 
     def rows(scan: Scan) -> list[Row]:
-        status = scan.services.cluster.volume_status()
-        copies = [] if status is None else list(status.get("copies", ()))
+        status = scan.services.cluster.volume_status() or {}
+        copies = list(status.get("copies", ()))
         azs = {c.get("az") for c in copies}
         result: list[Row] = [("Disks", str(len(copies))), ("Nodes", str(len(azs)))]
         for number, copy in enumerate(copies):
             result.append((f"Disk_{number}", str(copy.get("state", ""))))
             result.append((f"Disk_{number}_latency_ms", "" if copy["latency_ms"] is None else str(copy["latency_ms"])))
-        for name, value in ({} if status is None else status.get("usage", {})).items():
+        for name, value in status.get("usage", {}).items():
             result.append((f"Volume_{name}", str(value)))
         return result
 

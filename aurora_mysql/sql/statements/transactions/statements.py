@@ -161,10 +161,8 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
             raise mysql_error(ER.CANT_UPDATE_WITH_READLOCK)
         await commit(ctx)
         await table_locks.lock_tables(engine, ctx, requests)
-    elif keyword in ("LOCK", "UNLOCK") and words[1:2] == ["INSTANCE"]:
-        raise unsupported(f"{keyword} INSTANCE")
-    elif keyword == "START" and words[1:2] == ["GROUP_REPLICATION"]:
-        raise unsupported(f"START {words[1]}")
+    elif (start := " ".join(words[:2])) in ("LOCK INSTANCE", "UNLOCK INSTANCE", "START GROUP_REPLICATION"):
+        raise unsupported(start)
     else:
         raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
     return Ok()

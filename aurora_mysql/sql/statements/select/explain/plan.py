@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from time import perf_counter
 
 import duckdb
@@ -38,7 +39,6 @@ from aurora_mysql.sql.statements.select.explain.json_tree import format_json_tre
 from aurora_mysql.sql.statements.select.explain.row_tree import TreeWriter
 from aurora_mysql.sql.statements.select.explain.traditional import Step, StepLister
 from aurora_mysql.sql.statements.select.explain.tree import plan_tree, table_name, was_measured
-from aurora_mysql.util.json_types import JsonValue
 
 _INTERRUPTIONS = (ER.LOCK_WAIT_TIMEOUT, ER.LOCK_DEADLOCK, ER.QUERY_INTERRUPTED, ER.INTERNAL_ERROR, ER.QUERY_TIMEOUT)
 _TEXT = ColumnType("varchar", 255, charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
@@ -150,7 +150,7 @@ class ExplainPlan(ReadOnlyPlan):
             rows = max(counts.rows, 1)
         elif counts is not None and counts.estimate is not None and not counts.is_lower_bound:
             rows = counts.estimate
-        elif step.table is not None and not step.writes_only:
+        elif step.table is not None:
             rows = max(await self._estimate_rows(step, step.table, tx), (counts and counts.estimate) or 0)
         filtered = round(100 * max(counts.matches, 1) / counts.rows, 2) if counts and counts.rows else 100.0
         return (
@@ -260,16 +260,12 @@ def json_document(lines: Sequence[Row], plan: str, names: Mapping[str, str]) -> 
         block["subqueries"] = [{"query_block": inner} for inner in rest]
     document: dict[str, object] = {"query_block": block}
     if plan:
-        document["execution_plan"] = _with_table_names(json.loads(plan), names)
+        document["execution_plan"] = json.loads(plan, object_hook=partial(_name_table, names))
     return json.dumps(document, indent=2)
 
 
-def _with_table_names(plan: JsonValue, names: Mapping[str, str]) -> JsonValue:
-    if isinstance(plan, list):
-        return [_with_table_names(item, names) for item in plan]
-    if isinstance(plan, dict):
-        return {k: table_name(str(v), names) if k == "Table" else _with_table_names(v, names) for k, v in plan.items()}
-    return plan
+def _name_table(names: Mapping[str, str], node: dict[str, object]) -> dict[str, object]:
+    return {**node, "Table": table_name(str(node["Table"]), names)} if "Table" in node else node
 
 
 def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanContext, *, form: str) -> ExplainPlan:
@@ -290,7 +286,7 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
 
     def mark_write(steps: list[Step]) -> None:
         if is_insert:
-            steps.insert(0, Step(1, statement_type, name, access="ALL", writes_only=True))
+            steps.insert(0, Step(1, statement_type, name, access="ALL"))
             return
         for step in steps:
             if step.number == 1 and (is_single or str(step.name).lower() in written):

@@ -28,7 +28,7 @@ _BYTES = {"tinyint": 1, "smallint": 2, "mediumint": 3, "int": 4, "bigint": 8, "d
 class Step:
     """One row of EXPLAIN output. Its row estimate is computed at run time.
 
-    `access` and `possible` are the columns type and possible_keys. `writes_only` marks the target of an INSERT.
+    `access` and `possible` are the columns type and possible_keys.
     """
 
     number: int | None
@@ -43,7 +43,6 @@ class Step:
     #: The position of the index's first column.
     first_position: int = 0
     extras: list[str] = field(default_factory=list)
-    writes_only: bool = False
     loop: Loop | None = None
 
 
