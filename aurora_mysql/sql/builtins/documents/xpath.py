@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from functools import partial
 
 from aurora_mysql.errors import ER, ERRORS, MySQLError, unsupported
@@ -16,7 +15,6 @@ from aurora_mysql.sql.builtins.documents.xpath_values import (
     XPathValue,
     apply_operator,
     apply_steps,
-    to_boolean,
 )
 from aurora_mysql.util.memoize import bounded_cache
 
@@ -146,9 +144,9 @@ class _Parser:
 
     def _parse_step(self) -> Step:
         axis, name = self._parse_node_test()
-        predicates: list[Callable[[Context], bool]] = []
+        predicates: list[Expression] = []
         while self._accept("["):
-            predicates.append(partial(_is_selected, self.parse_expression()))
+            predicates.append(self.parse_expression())
             self.expect("]")
         return Step(axis, name, tuple(predicates))
 
@@ -168,8 +166,3 @@ class _Parser:
             self.expect(")")
             return "self", None
         return axis, None if name == "*" else name
-
-
-def _is_selected(predicate: Expression, context: Context) -> bool:
-    value = predicate(context)
-    return value == context.position if type(value) in (int, float) else to_boolean(value)

@@ -44,7 +44,7 @@ class Step:
 
     axis: str
     name: str | None
-    predicates: tuple[Callable[[Context], bool], ...] = ()
+    predicates: tuple[Expression, ...] = ()
 
 
 def _ancestors(nodes: list[Node], number: int) -> Iterator[int]:
@@ -82,8 +82,13 @@ def _select(step: Step, origin: int, document: Document) -> list[int]:
         and step.name in (None, nodes[number].name)
     ]
     for predicate in step.predicates:
-        found = [n for position, n in enumerate(found, 1) if predicate(Context(document, n, position, len(found)))]
+        found = [n for at, n in enumerate(found, 1) if _is_selected(predicate, Context(document, n, at, len(found)))]
     return found
+
+
+def _is_selected(predicate: Expression, context: Context) -> bool:
+    value = predicate(context)
+    return value == context.position if type(value) in (int, float) else to_boolean(value)
 
 
 def _require_nodes(value: XPathValue) -> list[int]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from operator import methodcaller
 
 from sqlglot import exp
@@ -33,23 +32,11 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
 from aurora_mysql.sql.type_rules.column_rules import Nullable
 from aurora_mysql.sql.udf.registry import find_udf, udf
-
-
-class _CaseMap(dict[int, str]):
-    """A table for `str.translate` that is filled on demand."""
-
-    def __init__(self, convert: Callable[[str], str]) -> None:
-        super().__init__()
-        self._convert = convert
-
-    def __missing__(self, code: int) -> str:
-        self[code] = converted = self._convert(chr(code))
-        return converted
-
+from aurora_mysql.util.translation_table import TranslationTable
 
 # MySQL maps one character to one character, and changes neither ß nor ẞ.
-_UPPER_CASE = _CaseMap(lambda character: converted if len(converted := character.upper()) == 1 else character)
-_LOWER_CASE = _CaseMap(lambda character: character if character == "ẞ" else character.lower()[0])
+_UPPER_CASE = TranslationTable(lambda code: converted if len(converted := chr(code).upper()) == 1 else chr(code))
+_LOWER_CASE = TranslationTable(lambda code: "ẞ" if chr(code) == "ẞ" else chr(code).lower()[0])
 
 
 @string_function("upper", aliases=("ucase",), opcode=opcodes.String.UPPER, folds=True)

@@ -72,9 +72,7 @@ def _derive_current_type(kind: TypeKind, args: Sequence[Typed]) -> SqlType:
     return SqlType(kind, scale=digits)
 
 
-def _current(
-    kind: TypeKind, name: str, *aliases: str, utc: bool = False, volatility: Volatility = Volatility.STABLE
-) -> None:
+def _current(kind: TypeKind, name: str, *aliases: str, volatility: Volatility = Volatility.STABLE) -> None:
     """Register a function that returns the statement's start time as a `kind`: datetime, date or time."""
     builtin(
         name,
@@ -87,16 +85,16 @@ def _current(
         nullable=Nullable.NEVER,
         is_replication_safe=volatility is Volatility.STABLE,
     )
-    READS_UTC[name] = utc
+    READS_UTC[name] = name.startswith("utc_")
 
 
 _current("datetime", "now", "current_timestamp", "localtime", "localtimestamp")
 _current("datetime", "sysdate", volatility=Volatility.VOLATILE)
-_current("datetime", "utc_timestamp", utc=True)
+_current("datetime", "utc_timestamp")
 _current("date", "curdate", "current_date")
-_current("date", "utc_date", utc=True)
+_current("date", "utc_date")
 _current("time", "curtime", "current_time")
-_current("time", "utc_time", utc=True)
+_current("time", "utc_time")
 
 
 @row_rule(*READS_UTC)

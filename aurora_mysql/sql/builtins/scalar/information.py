@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import NamedTuple
 
 from sqlglot import exp
 
@@ -89,22 +88,17 @@ def _read_roles(services: InstanceServices, ctx: SessionContext) -> str:
     return ",".join(quote_account(*role) for role in ctx.roles if role in accounts) or "NONE"
 
 
-class _Reader(NamedTuple):
-    read: Callable[[InstanceServices, SessionContext], Value]
-    is_system_constant: bool = False
-
-
-_READERS = {
-    "database": _Reader(lambda _, ctx: ctx.database or None, is_system_constant=True),
-    "user": _Reader(lambda _, ctx: ctx.session_user, is_system_constant=True),
-    "current_user": _Reader(lambda _, ctx: ctx.current_user, is_system_constant=True),
-    "version": _Reader(lambda services, ctx: services.variables.get("version", ctx), is_system_constant=True),
-    "aurora_version": _Reader(lambda services, ctx: services.variables.get("aurora_version", ctx)),
-    "current_role": _Reader(_read_roles),
-    "connection_id": _Reader(lambda _, ctx: ctx.connection_id),
-    "ps_current_thread_id": _Reader(lambda _, ctx: ctx.connection_id),
-    "row_count": _Reader(lambda _, ctx: ctx.row_count),
-    "found_rows": _Reader(lambda _, ctx: ctx.found_rows),
+_READERS: dict[str, Callable[[InstanceServices, SessionContext], Value]] = {
+    "database": lambda _, ctx: ctx.database or None,
+    "user": lambda _, ctx: ctx.session_user,
+    "current_user": lambda _, ctx: ctx.current_user,
+    "version": lambda services, ctx: services.variables.get("version", ctx),
+    "aurora_version": lambda services, ctx: services.variables.get("aurora_version", ctx),
+    "current_role": _read_roles,
+    "connection_id": lambda _, ctx: ctx.connection_id,
+    "ps_current_thread_id": lambda _, ctx: ctx.connection_id,
+    "row_count": lambda _, ctx: ctx.row_count,
+    "found_rows": lambda _, ctx: ctx.found_rows,
 }
 
 
@@ -114,9 +108,9 @@ def _bind_value(binder: Binder, e: FunctionCall) -> Expr:
     if e.operation == "current_user" and (definer := plan_ctx.needs.security_ctx.account) is not None:
         result: Expr = Relabel(e.type, (make_constant("@".join(definer)),), operation=e.operation, has_literals=True)
     else:
-        read = partial(_READERS[e.operation].read, plan_ctx.services)
+        read = partial(_READERS[e.operation], plan_ctx.services)
         result = bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
-    result.is_system_constant = _READERS[e.operation].is_system_constant
+    result.is_system_constant = e.operation in ("database", "user", "current_user", "version")
     return result
 
 

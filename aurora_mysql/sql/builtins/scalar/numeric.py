@@ -152,18 +152,13 @@ def _build_log(_: RowContext, e: FunctionCall) -> Expr:
     return share(base, Case(e.type, (is_null(*base), make_constant(None), quotient)))
 
 
-def _logarithm(arg: TypedSql, name: str = "ln") -> TypedSql:
-    x = as_double(arg)
-    return TypedSql(f"CASE WHEN {x} > 0 THEN {name}({x}) ELSE my_no_log({WARN}, {x}) END", types.DOUBLE)
-
-
-lowers_call("ln", "log2", "log10")(lambda call: _logarithm(call.args[0], call.name))
-
-
-@lowers_call("log")
+@lowers_call("log", "ln", "log2", "log10")
 def _lower_log(call: SqlCall) -> str | TypedSql:
-    if len(call.args) == 1:
-        return _logarithm(call.args[0])
+    values = list(map(as_double, call.args))
+    if len(values) == 1:
+        (x,) = values
+        name = "ln" if call.name == "log" else call.name
+        return TypedSql(f"CASE WHEN {x} > 0 THEN {name}({x}) ELSE my_no_log({WARN}, {x}) END", types.DOUBLE)
 
     def write(base: str, x: str) -> str:
         # MySQL gives one warning at most. DuckDB may evaluate the UDF for valid constants too.
@@ -171,7 +166,6 @@ def _lower_log(call: SqlCall) -> str | TypedSql:
         invalid = f"CASE WHEN {base} <= 0 OR ({base} > 0 AND {x} IS NOT NULL AND NOT ({is_valid})) THEN 0 END"
         return f"CASE WHEN {is_valid} THEN ln({x}) / ln({base}) ELSE my_no_log({WARN}, {invalid}) END"
 
-    values = list(map(as_double, call.args))
     if all(map(duckdb_forms.may_repeat, values)):
         return write(*values)
     return evaluate_once(f"[{', '.join(values)}]", lambda pair: write(f"({pair})[1]", f"({pair})[2]"))

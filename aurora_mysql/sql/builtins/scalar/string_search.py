@@ -271,16 +271,13 @@ def _lower_field(call: SqlCall) -> str:
 
 
 @udf("my_field_in", None, "BIGINT", nulls=True)
-def _field_in(*values: str | None) -> int:
-    """Evaluate FIELD over strings. The first value is their collation."""
-    needle, *candidates = (None if value is None else collation_key(value, values[0]) for value in values[1:])
+def _field_in(collation: str, *values: str | float | None) -> int:
+    """Evaluate FIELD over numbers, or over strings in `collation`."""
+    needle, *candidates = (collation_key(v, collation) if isinstance(v, str) else v for v in values)
     return candidates.index(needle) + 1 if needle is not None and needle in candidates else 0
 
 
-@udf("my_field", None, "BIGINT", nulls=True)
-def _field(*values: str | float | None) -> int:
-    needle, *candidates = (collation_key(v, CONNECTION_COLLATION) if isinstance(v, str) else v for v in values)
-    return candidates.index(needle) + 1 if needle is not None and needle in candidates else 0
+udf("my_field", None, "BIGINT", nulls=True)(partial(_field_in, CONNECTION_COLLATION))
 
 
 #: Registers a function whose first argument chooses among the following strings.

@@ -129,28 +129,19 @@ def left(value: str, count: int) -> str:
     return value[: max(count, 0)]
 
 
-def _count_sql(count: TypedSql) -> str:
-    """Clamp a character count to what DuckDB accepts. DuckDB's greatest() would turn NULL into 0."""
-    clamped = f"CASE WHEN {{0}} < 0 THEN 0 WHEN {{0}} > {MAX_POSITION} THEN {MAX_POSITION} ELSE {{0}} END"
-    return evaluate_once(as_integer(count), clamped.format)
-
-
-@lowers_call("left")
-def _lower_left(call: SqlCall) -> str:
-    value = bit_bytes(call.args[0])
-    if value.type.kind == "binary":
-        return f"my_bsubstring({value.sql}, 1, {as_integer(call.args[1])})"
-    return f"left({as_string(value)}, {_count_sql(call.args[1])})"
-
-
 @_string_end("right", opcode=opcodes.String.RIGHT)
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 
 
-@lowers_call("right")
-def _lower_right(call: SqlCall) -> str:
-    return f"right({as_string(call.args[0])}, {_count_sql(call.args[1])})"
+@lowers_call("left", "right")
+def _lower_string_end(call: SqlCall) -> str:
+    value, count = call.args
+    if call.name == "left" and (data := bit_bytes(value)).type.kind == "binary":
+        return f"my_bsubstring({data.sql}, 1, {as_integer(count)})"
+    # The count is clamped to what DuckDB accepts. DuckDB's greatest() would turn NULL into 0.
+    clamped = f"CASE WHEN {{0}} < 0 THEN 0 WHEN {{0}} > {MAX_POSITION} THEN {MAX_POSITION} ELSE {{0}} END"
+    return f"{call.name}({as_string(value)}, {evaluate_once(as_integer(count), clamped.format)})"
 
 
 def _list_delimiter_pins(args: Sequence[Expr]) -> Sequence[Typed]:

@@ -236,15 +236,9 @@ def _fields_sql(value: str, unit: str) -> str:
     return f"({sql})"
 
 
-@_part("to_seconds", has_udf=False)
+@_part("to_seconds", sql=f"CAST(epoch_us(date_trunc('second', {{0}})) // 1000000 + {_EPOCH_DAYS * 86400} AS BIGINT)")
 def to_seconds(time: dt.datetime) -> int:
     return (time - dt.datetime.min + dt.timedelta(_FIRST_DAY)) // dt.timedelta(seconds=1)
-
-
-@lowers_call("to_seconds")
-def _lower_to_seconds(call: SqlCall) -> str:
-    seconds = f"epoch_us(date_trunc('second', {as_calendar_datetime(call.args[0])})) // 1000000"
-    return f"CAST({seconds} + {_EPOCH_DAYS * 86400} AS BIGINT)"
 
 
 @builtin("from_days", args=(INT,), returns=SqlType("date", zero=1), has_udf=False)

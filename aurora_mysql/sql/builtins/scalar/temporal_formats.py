@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 import re
-from collections.abc import Sequence
 from functools import partial
 
 from sqlglot import exp
@@ -138,24 +137,14 @@ def _build_name(context: RowContext, e: FunctionCall) -> Expr:
     return build_date_format(context, e.type, e.args[0], make_constant("%M"))
 
 
-@lowers_call("dayname")
-def _lower_dayname(call: SqlCall) -> str:
-    date = as_calendar_datetime(call.args[0])
-    if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
-        return _write_name(get_locale(locale).days, f"isodow({date})")
-    return f"dayname({date})"
-
-
-@lowers_call("monthname")
-def _lower_monthname(call: SqlCall) -> str:
-    date = day_in_month_sql(call)
-    if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
-        return _write_name(get_locale(locale).months, f"month({date})")
-    return f"monthname({date})"
-
-
-def _write_name(names: Sequence[str], number: str) -> str:
-    return f"list_extract([{', '.join(map(text_literal, names))}], {number})"
+@lowers_call("dayname", "monthname")
+def _lower_name(call: SqlCall) -> str:
+    is_day = call.name == "dayname"
+    date = as_calendar_datetime(call.args[0]) if is_day else day_in_month_sql(call)
+    if (locale := call.builder.settings.lc_time_names) == DEFAULT_LOCALE:
+        return f"{call.name}({date})"
+    names = get_locale(locale).days if is_day else get_locale(locale).months
+    return f"list_extract([{', '.join(map(text_literal, names))}], {'isodow' if is_day else 'month'}({date}))"
 
 
 special("get_format", arity=2, max_length=unbounded_length, is_keyword=True)
@@ -181,23 +170,19 @@ defines("get_format")(lambda _, e: make_constant(e.keywords[0] if e.keywords els
 builtin("str_to_date", args=(STRING, STRING), pins=slice(1, 2))
 
 
-def _derive_parsed_type(pattern: object) -> SqlType:
-    """Return the type of STR_TO_DATE, which depends on the specifiers of a pattern that is a known string."""
-    if not isinstance(pattern, str):
-        return SqlType("datetime", scale=6, zero=2)
-    kind = temporal_format.classify_pattern(pattern)
-    return SqlType(kind, scale=6 if "%f" in pattern else 0, zero=0 if kind == "time" else 2)
-
-
 @binds_call("str_to_date")
 def _bind_str_to_date(binder: Binder, e: FunctionCall) -> None:
-    """The keyword has the options of the UDF."""
+    """The type depends on the specifiers of a known pattern. The keyword has the options of the UDF."""
     pattern = e.args[1]
     text = pattern.value
     if isinstance(pattern, FunctionCall) and pattern.operation == "get_format" and pattern.keywords:
         text = pattern.keywords[0]
     varies = any(one.origin is not None for one in pattern.walk())
-    e.type = _derive_parsed_type(text)
+    if isinstance(text, str):
+        kind = temporal_format.classify_pattern(text)
+        e.type = SqlType(kind, scale=6 if "%f" in text else 0, zero=0 if kind == "time" else 2)
+    else:
+        e.type = SqlType("datetime", scale=6, zero=2)
     e.keywords = (binder.context.settings.date_rules.bits | (temporal_format.NEVER_TIME if varies else 0),)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import get_args
@@ -117,16 +118,13 @@ def area(shape: Shape) -> float:
     return measures.measure_area(shape)
 
 
-@_calculation("st_centroid", returns=POINT_RESULT)
-def centroid(shape: Shape) -> Geometry | None:
+def _find_in_plane(find: Callable[[Shape], Geometry | None], shape: Shape) -> Geometry | None:
     require_plane(shape)
-    return None if shape.dimension is None else operations.find_centroid(shape)
+    return None if shape.dimension is None else find(shape)
 
 
-@_calculation("st_convexhull")
-def convex_hull(shape: Shape) -> Geometry | None:
-    require_plane(shape)
-    return None if shape.dimension is None else operations.find_convex_hull(shape)
+_calculation("st_centroid", returns=POINT_RESULT)(partial(_find_in_plane, operations.find_centroid))
+_calculation("st_convexhull")(partial(_find_in_plane, operations.find_convex_hull))
 
 
 @_calculation("st_simplify", args=(SHAPE, DOUBLE))
