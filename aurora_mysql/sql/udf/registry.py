@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import TypeVar
 
 import duckdb
@@ -21,20 +21,27 @@ from aurora_mysql.sql.result import Value
 Udf = Callable[..., Value]
 _F = TypeVar("_F", bound=Udf)
 
-#: (name, function, parameter types or None if variadic, result type, receives NULLs, volatile)
-FUNCTIONS: list[tuple[str, Udf, list[str] | None, str, bool, bool]] = []
+#: (name, function, parameter types or None if variadic, result type, receives NULLs, volatile, vectorized)
+FUNCTIONS: list[tuple[str, Udf, list[str] | None, str, bool, bool, bool]] = []
 
 
 def udf(
-    name: str, parameters: list[str] | None, result: str, *, nulls: bool = False, volatile: bool = False
+    name: str,
+    parameters: list[str] | None,
+    result: str,
+    *,
+    nulls: bool = False,
+    volatile: bool = False,
+    vectorized: bool = False,
 ) -> Callable[[_F], _F]:
     """Register the decorated function as a UDF. Without `nulls`, a NULL argument makes the result NULL.
 
-    A `volatile` UDF is called exactly for the rows that need it, even if its arguments are constants.
+    A `volatile` UDF is called exactly for the rows that need it, even if its arguments are constants. A
+    `vectorized` one gets Arrow columns of about 2,000 rows.
     """
 
     def register(function: _F) -> _F:
-        FUNCTIONS.append((name, function, parameters, result, nulls, volatile))
+        FUNCTIONS.append((name, function, parameters, result, nulls, volatile, vectorized))
         return function
 
     return register
@@ -46,23 +53,13 @@ def find_udf(name: str) -> Udf:
     return next(function for own_name, function, *_ in FUNCTIONS if own_name == name)
 
 
-#: Vectorized UDFs, which get Arrow columns of about 2,000 rows: (name, function, parameter types, result type).
-VECTOR_FUNCTIONS: list[tuple[str, Udf, list[str], str]] = []
-
-
-def vector_udf(name: str, parameters: list[str], result: str) -> Callable[[_F], _F]:
-    """Register the decorated function as a vectorized UDF. It receives NULLs."""
-
-    def register(function: _F) -> _F:
-        VECTOR_FUNCTIONS.append((name, function, parameters, result))
-        return function
-
-    return register
+#: Registers a vectorized UDF. It receives NULLs.
+vector_udf = partial(udf, nulls=True, vectorized=True)
 
 
 def install(connection: duckdb.DuckDBPyConnection) -> None:
     """Register every function on a new DuckDB instance."""
-    for name, function, parameters, result, nulls, volatile in FUNCTIONS:
+    for name, function, parameters, result, nulls, volatile, vectorized in FUNCTIONS:
         # DuckDB's default NULL handling rejects a UDF that returns NULL for arguments that are not NULL.
         takes_floats = parameters is None or "DOUBLE" in parameters or "FLOAT" in parameters
         checked = _report_overflow(function) if takes_floats else function
@@ -70,12 +67,10 @@ def install(connection: duckdb.DuckDBPyConnection) -> None:
         if parameters is None:
             wrapper = _variadic(checked if nulls else _all_present(checked))
         types = None if parameters is None else list(map(_find_type, parameters))
+        kind = "arrow" if vectorized else "native"
         connection.create_function(
-            name, wrapper, types, _find_type(result), null_handling="special", side_effects=volatile
+            name, wrapper, types, _find_type(result), type=kind, null_handling="special", side_effects=volatile
         )
-    for name, function, parameters, result in VECTOR_FUNCTIONS:
-        types = list(map(_find_type, parameters))
-        connection.create_function(name, function, types, _find_type(result), type="arrow", null_handling="special")
 
 
 def _find_type(name: str) -> sqltypes.DuckDBPyType | str:

@@ -19,6 +19,7 @@ from aurora_mysql.catalog.values.temporal_parser import (
     MAX_TIME,
     attach_zone,
     has_time_part,
+    round_time,
     time_of_day,
     truncate_fraction,
 )
@@ -76,6 +77,7 @@ def to_time(text: str, warn: int) -> dt.timedelta | None:
 
 
 udf("my_time_text", ["INTERVAL", "BIGINT"], "VARCHAR")(format_time)
+udf("my_round_time", ["INTERVAL", "BIGINT"], "INTERVAL")(round_time)
 udf("my_truncate_time", ["INTERVAL", "BIGINT"], "INTERVAL")(truncate_fraction)
 
 
@@ -110,14 +112,6 @@ def round_datetime(value: dt.datetime | str, digits: int) -> dt.datetime | str |
 @udf("my_truncate_datetime", ["TIMESTAMP", "BIGINT"], "TIMESTAMP")
 def truncate_datetime(value: dt.datetime | str, digits: int) -> dt.datetime | dt.timedelta | str | None:
     return round_datetime(value, digits) if isinstance(value, str) else truncate_fraction(value, digits)
-
-
-@udf("my_round_time", ["INTERVAL", "BIGINT"], "INTERVAL")
-def round_time(value: dt.timedelta, digits: int) -> dt.timedelta:
-    micros = value // _MICRO
-    unit = 10 ** (6 - digits)
-    rounded = (abs(micros) + unit // 2) // unit * unit
-    return dt.timedelta(microseconds=rounded if micros >= 0 else -rounded)
 
 
 @udf("my_time_num", ["INTERVAL"], "DOUBLE")
@@ -223,15 +217,14 @@ def date_add_text(text: str, amount: str, unit: str, sign: int, warn: int) -> st
 
 @udf("my_timestampdiff", ["VARCHAR", "TIMESTAMP", "TIMESTAMP"], "BIGINT")
 def timestampdiff(unit: str, first: dt.datetime, second: dt.datetime) -> int:
-    micros = (second - first) // _MICRO
-    if unit in UNIT_MONTHS:
-        low, high = (first, second) if second >= first else (second, first)
-        months = (high.year - low.year) * 12 + high.month - low.month
-        if (high.day, time_of_day(high)) < (low.day, time_of_day(low)):
-            months -= 1
-        months //= UNIT_MONTHS[unit]
-        return months if second >= first else -months
-    return abs(micros) // UNIT_US[unit] * (1 if micros >= 0 else -1)
+    if second < first:
+        return -timestampdiff(unit, second, first)
+    if unit not in UNIT_MONTHS:
+        return (second - first) // _MICRO // UNIT_US[unit]
+    months = (second.year - first.year) * 12 + second.month - first.month
+    if (second.day, time_of_day(second)) < (first.day, time_of_day(first)):
+        months -= 1
+    return months // UNIT_MONTHS[unit]
 
 
 def year_and_week(timestamp: dt.date, mode: int) -> tuple[int, int]:
@@ -250,17 +243,12 @@ def year_and_week(timestamp: dt.date, mode: int) -> tuple[int, int]:
 
 def first_week_start(year: int, mode: int) -> int:
     """Return the ordinal of the first day of week 1 in a mode of WEEK(). It may be outside the range of `date`."""
-    first = _new_year(year)
+    before = year - 1
+    first = before * 365 + before // 4 - before // 100 + before // 400 + 1  # January 1, also of the years 0 and 10000
     weekday = (first - 1) % 7 if mode & 1 else first % 7
     if mode in (1, 3, 4, 6):
         return first - weekday if weekday <= 3 else first + 7 - weekday
     return first + (7 - weekday) % 7
-
-
-def _new_year(year: int) -> int:
-    """Return the ordinal of January 1, also for the years 0 and 10000."""
-    before = year - 1
-    return before * 365 + before // 4 - before // 100 + before // 400 + 1
 
 
 #: MySQL's limit. For a longer name, `zoneinfo` may try to import a package for each of thousands of slashes.

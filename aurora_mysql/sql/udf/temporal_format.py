@@ -111,11 +111,18 @@ def time_format(value: dt.timedelta, pattern: str) -> str:
 
 
 _MONTHS = calendar.month_name[1:]
-_WORD = re.compile(r"[A-Za-z]+")
 #: The most digits that each numeric specifier reads.
 _WIDTHS = {"w": 1, **dict.fromkeys("ymcdeHkhIlisSVvUu", 2), "j": 3, **dict.fromkeys("YXx", 4), "f": 6}
-#: The specifiers that skip punctuation, letters and digits.
-_SKIPPED = {".": re.compile(r"[!-/:-@\[-`{-~]*"), "@": re.compile(r"[A-Za-z]*"), "#": re.compile(r"[0-9]*")}
+#: The text that each specifier reads. The last three only skip it.
+_SYNTAX = {
+    **{code: re.compile(f"[0-9]{{1,{width}}}") for code, width in _WIDTHS.items()},
+    **dict.fromkeys("MbWa", re.compile("[A-Za-z]+")),
+    "p": re.compile("[AaPp][Mm]"),
+    "D": re.compile("[0-9]{1,2}[a-z]{2}"),
+    ".": re.compile(r"[!-/:-@\[-`{-~]*"),
+    "@": re.compile("[A-Za-z]*"),
+    "#": re.compile("[0-9]*"),
+}
 #: For each specifier of a week, that of its year and the mode of WEEK().
 _WEEK_SPECIFIERS = {"U": ("Y", 0), "u": ("Y", 1), "V": ("X", 2), "v": ("x", 3)}
 
@@ -167,39 +174,26 @@ def _parse_moment(text: str, pattern: str) -> tuple[dt.datetime | ZeroDate, str]
                 position += 1
             elif token not in string.whitespace:
                 return None
-        elif code in _WIDTHS:
-            match = re.compile(f"[0-9]{{1,{_WIDTHS[code]}}}").match(text, position)
-            if match is None:
-                return None
+            continue
+        if code not in _SYNTAX or (match := _SYNTAX[code].match(text, position)) is None:
+            return None
+        position = match.end()
+        if code in _WIDTHS:
             value = int(match[0].ljust(6, "0") if code == "f" else match[0])
             if code in "Yy" and len(match[0]) <= 2:
                 value = expand_two_digit_year(value)
             values[{"c": "m", "e": "d", "k": "H", "y": "Y", "S": "s", "I": "h", "l": "h"}.get(code, code)] = value
-            position = match.end()
         elif code in "MbWa":
-            word = _WORD.match(text, position)
             names = [name[: 3 if code in "ba" else None] for name in (_MONTHS if code in "Mb" else _DAYS)]
-            if word is None or (number := _find_name(word[0], names)) is None:
+            if (number := _find_name(match[0], names)) is None:
                 return None
             values |= {"m": number} if code in "Mb" else {"w": number % 7}
-            position = word.end()
-        elif code in _SKIPPED:
-            skipped = _SKIPPED[code].match(text, position)
-            position = position if skipped is None else skipped.end()
         elif code == "p":
-            marker = text[position : position + 2].upper()
-            if marker not in ("AM", "PM") or "h" not in values:
+            if "h" not in values:
                 return None
-            pm = marker == "PM"
-            position += 2
+            pm = match[0].upper() == "PM"
         elif code == "D":
-            match = re.compile(r"([0-9]{1,2})[a-z]{2}").match(text, position)
-            if match is None:
-                return None
-            values["d"] = int(match.group(1))
-            position = match.end()
-        else:
-            return None
+            values["d"] = int(match[0][:-2])
     hour = values.get("H", 0)
     if "h" in values:
         if not 1 <= values["h"] <= 12:
@@ -212,10 +206,8 @@ def _parse_moment(text: str, pattern: str) -> tuple[dt.datetime | ZeroDate, str]
         date = dt.date.fromordinal(ordinal)
         values |= {"Y": date.year, "m": date.month, "d": date.day}
     minute, second, micro = (values.get(part, 0) for part in "isf")
-    if hour > 23 or minute > 59 or second > 59:
-        return None
     year, month, day = (values.get(part, 0) for part in "Ymd")
-    if month > 12 or day > 31:
+    if month > 12 or day > 31 or hour > 23 or minute > 59 or second > 59:
         return None
     try:
         return dt.datetime(year, month, day, hour, minute, second, micro), text[position:]

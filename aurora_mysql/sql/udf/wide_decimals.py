@@ -12,9 +12,9 @@ _EXACT = Context(prec=300)
 _ROUNDINGS = {"round": ROUND_HALF_UP, "truncate": ROUND_DOWN, "floor": ROUND_FLOOR, "ceil": ROUND_CEILING}
 
 
-def _check_range(value: Decimal, operation: str) -> str:
+def _check_range(value: Decimal) -> str:
     if value.adjusted() >= MAX_COMPUTED_DIGITS:
-        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DECIMAL", operation)
+        raise mysql_error(ER.DATA_OUT_OF_RANGE, "DECIMAL", "expression")
     return to_bignum(value)
 
 
@@ -37,20 +37,16 @@ def wide_text(value: str, scale: int) -> str:
 @udf("my_wide_product", ["BIGNUM", "BIGNUM", "BIGINT"], "BIGNUM")
 def wide_product(first: str, second: str, scale: int) -> str:
     product = _EXACT.multiply(from_bignum(first), from_bignum(second))
-    return _check_range(_round(product, scale), "expression")
+    return _check_range(_round(product, scale))
 
 
 @udf("my_wide_quotient", ["BIGNUM", "BIGNUM", "BIGINT"], "BIGNUM")
-def round_wide_quotient(dividend: str, divisor: str, scale: int) -> str | None:
-    """Divide and round, for the queries that a writer of an earlier release offloads."""
-    return _divide(dividend, divisor, scale, ROUND_HALF_UP)
-
-
-def _divide(dividend: str, divisor: str, scale: int, rounding: str) -> str | None:
+def _divide(dividend: str, divisor: str, scale: int, rounding: str = ROUND_HALF_UP) -> str | None:
+    """Divide and round. The UDF serves the queries that a writer of an earlier release offloads."""
     denominator = from_bignum(divisor)
     if not denominator:
         return None
-    return _check_range(_round(_EXACT.divide(from_bignum(dividend), denominator), scale, rounding), "expression")
+    return _check_range(_round(_EXACT.divide(from_bignum(dividend), denominator), scale, rounding))
 
 
 @udf("my_wide_division", ["BIGNUM", "BIGNUM", "BIGINT"], "BIGNUM")
