@@ -61,8 +61,8 @@ def find_definition_error(statement: Statement) -> MySQLError | None:
     return mysql_error(ER.SP_BADSTATEMENT, "ALTER VIEW") if (verb, kind) == ("ALTER", "VIEW") else None
 
 
-def split_into(statement: Statement, resolve_local: Callable[[str], str]) -> tuple[Statement, list[str]]:
-    """Return the statement without its INTO clause, and the variables that the clause names."""
+def split_into(statement: Statement, resolve_local: Callable[[str], str]) -> Statement:
+    """Return the statement without its INTO clause, and with the variables that the clause names as `into`."""
     tokens = statement.tokens
     depth = 0
     for index, token in enumerate(tokens):
@@ -71,7 +71,7 @@ def split_into(statement: Statement, resolve_local: Callable[[str], str]) -> tup
             continue
         following = tokens[index + 1].upper() if index + 1 < len(tokens) else ""
         if following == "OUTFILE" or (following == "DUMPFILE" and index + 2 in statement.literals):
-            return statement, []
+            return statement
         targets: list[str] = []
         end = index + 1
         while end < len(tokens):
@@ -84,6 +84,5 @@ def split_into(statement: Statement, resolve_local: Callable[[str], str]) -> tup
         remaining = [i for i in range(len(tokens)) if not index <= i < end]
         literals = {new: statement.literals[old] for new, old in enumerate(remaining) if old in statement.literals}
         texts = [tokens[i] for i in remaining]
-        query = Statement(" ".join(texts), texts, literals, statement.type, hints=statement.hints, into=tuple(targets))
-        return query, targets
-    return statement, []
+        return Statement(" ".join(texts), texts, literals, statement.type, hints=statement.hints, into=tuple(targets))
+    return statement

@@ -94,7 +94,7 @@ class Invocation(Variables):
 
     async def run(self) -> AsyncGenerator[ResultSet, None]:
         """Yield the program's result sets, each of which the caller must consume first. Raises any unhandled error."""
-        while (kind := await self._run_until_declined(self.time_slice)) is not None:
+        while (kind := await self._run_until_declined()) is not None:
             position = self.frame.position
             task = self._program.flow.instructions[position].task
             assert task is not None
@@ -113,19 +113,19 @@ class Invocation(Variables):
                 if error.errno == ER.QUERY_INTERRUPTED or not self.frame.try_handle(position, raised):
                     raise
 
-    async def _run_until_declined(self, time_slice: TimeSlice) -> StepKind | None:
+    async def _run_until_declined(self) -> StepKind | None:
         """Return the kind of the step that the core has declined, or None once the program has ended."""
         ctx, programs, compiled_key = self.ctx, self.runner.programs, None
         while True:
-            if ctx.kill_query or time_slice.is_over():
-                await time_slice.yield_now()
+            if ctx.kill_query or self.time_slice.is_over():
+                await self.time_slice.yield_now()
             # After any wait, the catalog may be another one.
             compiled, options = self._find_compiled(), programs.describe_session(ctx)
             stop = self._run_frame(compiled, options, self.tx or ctx.transaction, is_single=False)
             if stop == "ended":
                 return None
             if stop == "paused":
-                await time_slice.yield_now()
+                await self.time_slice.yield_now()
                 continue
             key = self.frame.position, options.read_locks
             self.names = self._program.flow.instructions[key[0]].names
@@ -236,7 +236,7 @@ class Invocation(Variables):
         try:
             result: Result = Ok()
             if not self.try_set_user_variable(statement):
-                bound = self.bind(statement) if task.into else self.bind_result(statement, is_compiled=is_typed)
+                bound = self.bind(statement, is_compiled=is_typed and not task.into)
                 result = await self.runner(ctx, bound, self.tx)
         except MySQLError as error:
             if len(task.into) == 1 and self.names.get(task.into[0]) and is_from_select_list(error, statement):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ColumnType
@@ -94,7 +94,7 @@ class Sql:
     """Any other statement. `into` lists the targets of SELECT ... INTO: local variables or @names."""
 
     statement: Statement
-    into: list[str] = field(default_factory=list)
+    into: Sequence[str] = ()
 
 
 #: The work of an instruction. An instruction without a task never needs Python.

@@ -140,7 +140,8 @@ class BodyParser:
             raise mysql_error(ER.SP_LABEL_REDEFINE, name)
         return name
 
-    def _end_label(self, label: str) -> None:
+    def _end_target(self) -> None:
+        label = self._targets.pop().label
         token = self.cur.peek()
         if token is not None and token.kind in ("word", "ident") and token.upper != "UNTIL":
             self.cur.next()
@@ -167,8 +168,7 @@ class BodyParser:
         code = self._flow.compile_declarations(self._scope, defaults, handlers)
         code += self._statement_list("END")
         cur.expect_word("END")
-        self._end_label(label)
-        self._targets.pop()
+        self._end_target()
         self._scope = outer
         return [*code, end]
 
@@ -221,8 +221,8 @@ class BodyParser:
             raise mysql_error(ER.SP_CURSOR_AFTER_HANDLER)
         if name in block.cursors.maps[0]:
             raise mysql_error(ER.SP_DUP_CURS, name)
-        statement, into = self._statement()
-        if into:
+        statement = self._statement()
+        if statement.into:
             self.extensions.append(extension(ER.SP_BAD_CURSOR_SELECT, "INTO in a cursor"))
         if statement.type not in QUERY_TYPES:
             raise mysql_error(ER.PARSE_ERROR, statement.text[:80], 1)
@@ -287,8 +287,7 @@ class BodyParser:
         else:
             code += emit({"Jump": start})
         cur.expect_word("END", kind)
-        self._end_label(label)
-        self._targets.pop()
+        self._end_target()
         return [*code, end]
 
     def _jump(self, verb: str) -> Code:
@@ -334,19 +333,15 @@ class BodyParser:
                 raise mysql_error(ER.SIGNAL_BAD_CONDITION_TYPE)
             signal.sqlstate = condition["sqlstate"]
         if cur.accept_word("SET"):
-            self._add_signal_item(signal)
-            while cur.accept_op(","):
-                self._add_signal_item(signal)
+            while not signal.items or cur.accept_op(","):
+                name = cur.expect_ident().upper()
+                if name not in _CONDITION_ITEMS:
+                    raise cur.syntax_error()
+                cur.expect_op("=")
+                if name in signal.items:
+                    self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
+                signal.items[name] = self._expression(",")
         return signal
-
-    def _add_signal_item(self, signal: Signal) -> None:
-        name = self.cur.expect_ident().upper()
-        if name not in _CONDITION_ITEMS:
-            raise self.cur.syntax_error()
-        self.cur.expect_op("=")
-        if name in signal.items:
-            self.extensions.append(extension(ER.DUP_SIGNAL_SET, "A repeated item of a condition"))
-        signal.items[name] = self._expression(",")
 
     def _diagnostics(self) -> Diagnostics:
         cur = self.cur
@@ -417,8 +412,8 @@ class BodyParser:
         if self._is_new:
             check(ansi_to_backticks(source) if self._ansi else source)
 
-    def _statement(self) -> tuple[Statement, list[str]]:
-        """Parse an SQL statement. Return it with the targets of its INTO clause."""
+    def _statement(self) -> Statement:
+        """Parse an SQL statement. The targets of its INTO clause become its `into`."""
         cur, start = self.cur, self.cur.position
         while not cur.at_end and not cur.peek_op(";"):
             cur.position += 1
@@ -437,11 +432,10 @@ class BodyParser:
             raise mysql_error(ER.EVENT_RECURSION_FORBIDDEN)
         if self._kind in ("FUNCTION", "TRIGGER"):
             check_nested_statement(statement, self._kind)
-        into: list[str] = []
         if statement.type in QUERY_TYPES:
-            statement, into = split_into(statement, self._resolve_local)
+            statement = split_into(statement, self._resolve_local)
         self._add_row_columns(statement)
-        return statement, into
+        return statement
 
     def _add_row_columns(self, statement: Statement) -> None:
         if self._kind == "TRIGGER":
@@ -449,7 +443,7 @@ class BodyParser:
             self._row_columns.update((one.name[0], one.name[1].lower()) for one in found.names if one.name[0])
 
     def _sql(self) -> Sql:
-        statement, into = self._statement()
-        if self._kind in ("FUNCTION", "TRIGGER") and returns_rows(statement) and not into:
+        statement = self._statement()
+        if self._kind in ("FUNCTION", "TRIGGER") and returns_rows(statement) and not statement.into:
             raise mysql_error(ER.SP_NO_RETSET, self._kind.lower())
-        return Sql(statement, into)
+        return Sql(statement, statement.into)

@@ -47,32 +47,28 @@ class Program:
 @lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def routine_program(routine: Routine, *, is_new: bool = False) -> Program:
     """Parse a routine. See :class:`BodyParser` for `is_new` and the errors."""
-    parameters = parse_parameters(routine.parameters, routine.kind, routine.creation.database_collation, is_new=is_new)
-    returns = Parameter("", parse_type(TokenCursor.from_sql(routine.returns))) if routine.kind == "FUNCTION" else None
-    return _parse(routine.body, routine.kind, parameters, routine.creation, is_new, returns)
+    return _parse(routine, routine.kind, is_new)
 
 
 @lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def trigger_program(trigger: Trigger, *, is_new: bool = False) -> Program:
-    return _parse(trigger.body, "TRIGGER", [], trigger.creation, is_new)
+    return _parse(trigger, "TRIGGER", is_new)
 
 
 @lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def event_program(event: Event, *, is_new: bool = False) -> Program:
-    return _parse(event.body, "EVENT", [], event.creation, is_new)
+    return _parse(event, "EVENT", is_new)
 
 
-def _parse(
-    source: str,
-    kind: str,
-    parameters: list[Parameter],
-    creation: Creation,
-    is_new: bool,
-    returns: Parameter | None = None,
-) -> Program:
-    mode = parse_sql_mode(creation.sql_mode)
-    source, ansi = escape_backslashes(source, mode), SqlMode.ANSI_QUOTES in mode
-    collation = creation.database_collation
+def _parse(owner: Routine | Trigger | Event, kind: str, is_new: bool) -> Program:
+    collation = owner.creation.database_collation
+    parameters: list[Parameter] = []
+    returns = None
+    if isinstance(owner, Routine):
+        parameters = parse_parameters(owner.parameters, kind, collation, is_new=is_new)
+        returns = Parameter("", parse_type(TokenCursor.from_sql(owner.returns))) if kind == "FUNCTION" else None
+    mode = parse_sql_mode(owner.creation.sql_mode)
+    source, ansi = escape_backslashes(owner.body, mode), SqlMode.ANSI_QUOTES in mode
     parser = BodyParser(source, kind, parameters, collation=collation, ansi_quotes=ansi, is_new=is_new)
     return Program(parser.compile(returns), tuple(parameters), returns, parser.extensions)
 

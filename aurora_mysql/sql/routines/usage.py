@@ -75,7 +75,8 @@ def walk_bodies(owner: Routine | Trigger | View, catalog: Catalog) -> Iterator[U
 @lru_cache(maxsize=MAX_PARSED_PROGRAMS)
 def _scan_body(owner: Routine | Trigger | View, *, folds_names: bool) -> Usage:
     verbs = set[str]()
-    assigned = set[str]()
+    # The variables that the instructions assign are among these tokens.
+    targets: list[str] = []
     if isinstance(owner, View):
         tokens = tokenize(owner.definition)
     else:
@@ -85,8 +86,10 @@ def _scan_body(owner: Routine | Trigger | View, *, folds_names: bool) -> Usage:
         for instruction in program.flow.instructions:
             if isinstance(task := instruction.task, Sql):
                 verbs.add(find_verb(task.statement))
-            if isinstance(task, Sql | Diagnostics):
-                assigned.update(name[1:].strip("`'\"").lower() for name in _list_targets(task) if name[:1] == "@")
+                targets += task.statement.tokens if task.statement.type in ("SET", "CALL") else task.into
+            elif isinstance(task, Diagnostics):
+                targets += [target for target, _ in task.items]
+    assigned = {name[1:].strip("`'\"").lower() for name in targets if name[:1] == "@"}
     has_effects = not verbs.isdisjoint(_WRITE_STATEMENTS)
     calls = set[ObjectName]()
     names = set[ObjectName]()
@@ -113,13 +116,6 @@ def _scan_body(owner: Routine | Trigger | View, *, folds_names: bool) -> Usage:
         variables=variables,
         assigned_variables=frozenset(assigned),
     )
-
-
-def _list_targets(task: Sql | Diagnostics) -> Sequence[str]:
-    """Return tokens among which are the variables that an instruction assigns."""
-    if isinstance(task, Diagnostics):
-        return [target for target, _ in task.items]
-    return task.statement.tokens if task.statement.type in ("SET", "CALL") else task.into
 
 
 def _is_op(tokens: Sequence[Token], index: int, text: str) -> bool:

@@ -134,15 +134,13 @@ class Variables:
         else:
             self.assign(name[1], value)
 
-    def bind(self, statement: Statement) -> Statement:
+    def bind(self, statement: Statement, *, is_compiled: bool = False) -> Statement:
+        """Bind the variables. A compiled query uses its step's plan, so that its columns are as in the core."""
         if self.frame is None:
             return statement
-        return bind_values(statement, self.resolve, self.ctx.settings.tzinfo, has_rows=self.rows is not None)
-
-    def bind_result(self, query: Statement, *, is_compiled: bool) -> Statement:
-        """Bind a query for the client. A compiled one uses its step's plan, so its columns are as in the core."""
-        typed = try_bind_parameters(query, self.resolve, has_rows=self.rows is not None) if is_compiled else None
-        return typed or self.bind(query)
+        has_rows = self.rows is not None
+        typed = try_bind_parameters(statement, self.resolve, has_rows=has_rows) if is_compiled else None
+        return typed or bind_values(statement, self.resolve, self.ctx.settings.tzinfo, has_rows=has_rows)
 
     async def evaluate(self, source: str, target: ColumnType | None = None) -> Value:
         """Evaluate an expression for a destination of type `target`. Raises 1242 and any error of the expression.

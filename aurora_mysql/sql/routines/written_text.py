@@ -44,7 +44,7 @@ class WrittenText:
         if end >= len(self._tokens):  # an invalid list, such as one with ||
             return self._cur.text_between(start + 1, end)
         written = self._written[self._tokens[start].end : self._tokens[end].start]
-        return _choose(self._cur.text_between(start + 1, end), written, self._is_unchanged(start + 1, end, end))
+        return self._choose(self._cur.text_between(start + 1, end), written, slice(start + 1, end))
 
     def keep_body(self, body: str) -> str:
         """Return the text to store for `body`, which starts at the cursor."""
@@ -54,14 +54,12 @@ class WrittenText:
         comments = _BLOCK_COMMENTS.match(self._written, self._tokens[end - 1].end)
         assert comments is not None
         written = self._written[self._tokens[start].start : comments.end()]
-        return _choose(body, written, self._is_unchanged(start, len(self._cur.tokens), len(self._tokens)))
+        return self._choose(body, written, slice(start, None))
 
-    def _is_unchanged(self, start: int, end: int, written_end: int) -> bool:
-        return [t.text for t in self._cur.tokens[start:end]] == [t.text for t in self._tokens[start:written_end]]
-
-
-def _choose(executed: str, written: str, is_unchanged: bool) -> str:
-    # A client's own mark must not end the stored text, because it would show other code than what runs.
-    if is_unchanged and _MARKED.search(written) is None:
-        return written
-    return f"{executed}{_MARK}{written.encode().hex()} */"
+    def _choose(self, executed: str, written: str, span: slice) -> str:
+        """Return the text to store for the tokens in `span`."""
+        is_unchanged = [t.text for t in self._cur.tokens[span]] == [t.text for t in self._tokens[span]]
+        # A client's own mark must not end the stored text, because it would show other code than what runs.
+        if is_unchanged and _MARKED.search(written) is None:
+            return written
+        return f"{executed}{_MARK}{written.encode().hex()} */"
