@@ -11,7 +11,8 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import bind_call
 from aurora_mysql.sql.bind.grouped_values import read_in_scope
 from aurora_mysql.sql.bind.names import find_column
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read, split_name
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.bound_tree.expressions import Expr, Relabel

@@ -22,7 +22,8 @@ from aurora_mysql.sql.bind.operations.stored_functions import bind_stored_call
 from aurora_mysql.sql.bind.operations.subqueries import bind_exists
 from aurora_mysql.sql.bind.operations.variables import bind_target_read
 from aurora_mysql.sql.bind.operations.windows import bind_window
-from aurora_mysql.sql.bind.protocols import RULES, Binder, QueryBinder, binds
+from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
+from aurora_mysql.sql.bind.rules import RULES, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bind.string_mixes import find_literal_mix, find_refused_mix

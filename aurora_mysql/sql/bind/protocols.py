@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Protocol, TypeVar
+from collections.abc import Sequence
+from typing import Protocol
 
 from sqlglot import exp
 
@@ -58,20 +58,3 @@ class QueryBinder(Protocol):
     def exports_order(self, node: exp.Expression) -> bool: ...
 
     def keeps_order(self, node: exp.Expression) -> bool: ...
-
-
-#: Each rule takes the class of syntax nodes for which it is registered.
-SyntaxRule = Callable[[Binder, Any, Scope], Expr]
-_Rule = TypeVar("_Rule", bound=SyntaxRule)
-#: `expressions` imports all modules that have rules.
-RULES: dict[type, SyntaxRule] = {}
-
-
-def binds(*classes: type) -> Callable[[_Rule], _Rule]:
-    """Register a rule. It binds the operands of a node, and derives its type."""
-
-    def register(rule: _Rule) -> _Rule:
-        RULES.update(dict.fromkeys(classes, rule))
-        return rule
-
-    return register

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import OrderedDict
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, Generic, Protocol, TypeVar
-from weakref import WeakValueDictionary
+from typing import Generic, Protocol, TypeVar
 
 from aurora_mysql.sql.caches.object_sizes import measure
+from aurora_mysql.sql.caches.shared_values import SharedValues
 from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
@@ -33,8 +33,6 @@ _UNCOLLECTED_DIVISOR = 64
 _FIRST_MEASURED_USE = 4
 #: Measuring a larger plan would delay the event loop.
 _MAX_REMEASURED_BYTES = 1 << 20
-#: The memory of a `Shared`, with its slots here and in the budget.
-_SHARED_BYTES = 500
 
 
 @dataclass(slots=True)
@@ -273,32 +271,3 @@ class BudgetedCache(Generic[K, V]):
     def remove(self, key: K) -> None:
         if (item := self.items.pop(key, None)) is not None:
             self.memory.release(item)
-
-
-@dataclass(slots=True, weakref_slot=True, eq=False)
-class Shared(Generic[V]):
-    """A value that nobody changes. It is a `Part` of each entry that uses it."""
-
-    value: V
-    size_bytes: int
-
-
-class SharedValues:
-    """Keeps one copy of a value that entries have in common, such as a text in each database, while one holds it."""
-
-    def __init__(self) -> None:
-        self._by_hash: WeakValueDictionary[int, Shared[Any]] = WeakValueDictionary()
-
-    def share(
-        self, value: V, key: Hashable = None, *, parts: Sequence[Shared[Any]] = (), native_bytes: int = 0
-    ) -> Shared[V]:
-        """Return the common copy of `value`. An unhashable value needs a `key`, which is equal for equal values.
-
-        The size excludes the `parts` that `value` contains, and includes the `native_bytes` for which it stands.
-        """
-        number = hash((type(value), value if key is None else key))
-        found = self._by_hash.get(number)
-        if found is None or found.value != value:
-            own_bytes = measure(value, excluded=[part.value for part in parts])
-            found = self._by_hash[number] = Shared(value, _SHARED_BYTES + own_bytes + native_bytes)
-        return found

@@ -14,8 +14,9 @@ from aurora_mysql.core import _native
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.access.privileges import check_required
-from aurora_mysql.sql.caches.cache_budget import ENTRY_BYTES, CachedPlan, Entry, Part, SharedValues
+from aurora_mysql.sql.caches.cache_budget import ENTRY_BYTES, CachedPlan, Entry, Part
 from aurora_mysql.sql.caches.object_sizes import measure
+from aurora_mysql.sql.caches.shared_values import SharedValues
 from aurora_mysql.sql.context.dependencies import Dependencies
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared

@@ -10,7 +10,8 @@ from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.comparisons import compare
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.literals import bind_constant
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import make_condition, make_number, make_searched
 from aurora_mysql.sql.bound_tree.expressions import BranchScale, Expr

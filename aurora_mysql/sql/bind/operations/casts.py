@@ -14,7 +14,8 @@ from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly, che
 from aurora_mysql.sql.bind.operations.instants import bind_instant
 from aurora_mysql.sql.bind.operations.literals import bind_typed_literal
 from aurora_mysql.sql.bind.operations.variables import bind_program_variable
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import make_bytes
 from aurora_mysql.sql.bound_tree.expressions import Expr

@@ -10,7 +10,8 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.keys import is_accent_sensitive, is_binary_collation, is_language_collation
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import find_encoded_text, make_searched
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr, Parameter, SuppliedValue

@@ -13,7 +13,8 @@ from aurora_mysql.catalog.values.temporal_parser import count_fraction_digits, h
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.string_mixes import find_malformed_literal
 from aurora_mysql.sql.bound_tree.conversions import make_bytes

@@ -9,7 +9,8 @@ from sqlglot import exp
 
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_bits, prepare_number, prepare_operand
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import make_condition
 from aurora_mysql.sql.bound_tree.expressions import Expr

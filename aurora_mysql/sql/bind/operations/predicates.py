@@ -16,7 +16,8 @@ from aurora_mysql.sql.bind.names import is_bound_value
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range, read_as_bits
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.conversions import (
     make_collated,

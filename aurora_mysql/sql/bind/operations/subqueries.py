@@ -13,7 +13,8 @@ from aurora_mysql.sql.bind.comparisons import COMPARISONS, check_comparison
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged, read_columns
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OuterReads, StatefulStatement
 from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr, Parameter, get_written, strip_labels

@@ -17,7 +17,8 @@ from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.errors import ER, mysql_error, unsupported
 from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.operations.literals import bind_constant
-from aurora_mysql.sql.bind.protocols import Binder, binds
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, STATEFUL_READ, StatefulStatement
 from aurora_mysql.sql.bound_tree.calls import ChangingNumber, PythonCall, RoundedVariable, SessionValue

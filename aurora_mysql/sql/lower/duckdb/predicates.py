@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import replace
+from collections.abc import Callable
 from functools import partial
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.sql.bound_tree.conversions import make_searched
-from aurora_mysql.sql.bound_tree.expressions import Expr, Let
+from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.predicates import And, BoundLike, Connective, InList, Not, Or, PrefixMatch, TruthTest
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql
+from aurora_mysql.sql.lower.duckdb.connectives import guard_warnings, join_conditions
 from aurora_mysql.sql.lower.duckdb.conversions import convert_literal
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
 from aurora_mysql.sql.lower.duckdb.expression import (
@@ -26,7 +26,6 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     zero_literal,
 )
-from aurora_mysql.sql.lower.duckdb.facts import may_warn, replace_warnings
 from aurora_mysql.sql.lower.duckdb.lowering import CONNECTIVES, Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.operators import compare
 from aurora_mysql.sql.lower.duckdb.repetitions import lower_repeated_test
@@ -39,11 +38,6 @@ from aurora_mysql.sql.type_rules.comparisons import (
     is_literal_for,
 )
 
-#: From this many operands on, the optimizer dominates the run time.
-_OPERAND_THRESHOLD = 50
-#: The most operands that one guard repeats.
-_MAX_GUARDS = 8
-
 
 @lowers(And, Or)
 def _lower_connective(lowering: Lowering, node: Connective) -> str:
@@ -54,81 +48,7 @@ def _lower_connective(lowering: Lowering, node: Connective) -> str:
     if node.operation not in CONNECTIVES:
         return f"({f' {keyword} '.join(map(lowering.lower_condition, node.args))})"
     parts = [TypedSql(as_boolean(e), node.type, facts=e.facts) for e in lowering.lower_args(node)]
-    return _join_conditions(node, guard_warnings(keyword, parts, joining=node.is_in_join))
-
-
-def _join_conditions(node: Connective, parts: Sequence[TypedSql]) -> str:
-    """Join `parts`, which are the conditions for the arguments of `node`, so that DuckDB plans them in linear time.
-
-    DuckDB's optimizer compares all pairs of AND operands during filter pushdown, and searches OR operands for common
-    factors. It doesn't look inside function calls, so ``a AND b AND ...`` becomes ``coalesce((a AND b ...), NULL)``.
-    Operands that reference several tables stay visible, because they may be join conditions.
-    """
-    if len(parts) < _OPERAND_THRESHOLD:
-        operands = [part.sql for part in parts]
-    elif node.operation == "or":
-        operands = [
-            _hide_from_optimizer(part.sql) if _is_local(part) and _may_have_factors(arg) else part.sql
-            for arg, part in zip(node.args, parts, strict=True)
-        ]
-    else:
-        operands = [part.sql for part in parts if not _is_local(part)]
-        by_table: dict[frozenset[int], list[str]] = {}
-        for part in filter(_is_local, parts):
-            by_table.setdefault(part.facts.tables, []).append(part.sql)
-        for group in by_table.values():
-            operands += group if len(group) < _OPERAND_THRESHOLD else [_hide_from_optimizer(" AND ".join(group))]
-    return f"({f' {node.operation.upper()} '.join(operands)})"
-
-
-def _is_local(part: TypedSql) -> bool:
-    return len(part.facts.tables) < 2 and not part.facts.has_subquery
-
-
-def _may_have_factors(e: Expr) -> bool:
-    """Return True for a condition that may be written with AND."""
-    return isinstance(e, Connective | Let) or e.operation in ("not", "like")
-
-
-def _hide_from_optimizer(condition: str) -> str:
-    return f"coalesce(({condition}), NULL)"
-
-
-def guard_warnings(op: str, parts: Sequence[TypedSql], *, joining: bool) -> list[TypedSql]:
-    """Return the operands of an AND or OR with warnings suppressed for rows that other operands decide.
-
-    DuckDB evaluates operands in any order. That doesn't change the result, but it changes the warnings, and in strict
-    mode a warning fails a write: ``DELETE ... WHERE k = 'timeout' AND v < 5`` must not fail on a non-numeric `v` in a
-    row with another `k`. So a UDF that may warn gets ``CASE WHEN k = 'timeout' THEN <diagnostics> ELSE 0 END``.
-
-    In an AND, all operands that can't warn act as guards, because MySQL tries indexed conditions first. In an OR, only
-    earlier ones do. In a join condition (`joining`), a guard must not add a table to a call, or the hash join is lost.
-    """
-    quiet = [(at, part) for at, part in enumerate(parts) if _can_guard(part)][:_MAX_GUARDS]
-    guarded = []
-    for index, part in enumerate(parts):
-        others = [other for at, other in quiet if op == "AND" or at < index]
-        guarded.append(_add_guards(part, others, op, joining) if others else part)
-    return guarded
-
-
-def _can_guard(part: TypedSql) -> bool:
-    """Return True if `part` may be evaluated twice. A subquery is too expensive, and a row call has side effects."""
-    return not (may_warn(part.sql) or part.facts.has_subquery or part.facts.has_row_call)
-
-
-def _add_guards(part: TypedSql, others: list[TypedSql], op: str, joining: bool) -> TypedSql:
-    use_all = not joining and len(part.facts.tables) <= 1
-
-    def guard(token: str, call_tables: frozenset[int]) -> str:
-        condition = f" {op} ".join(other.sql for other in others if use_all or other.facts.tables <= call_tables)
-        if not condition:
-            return token
-        if op == "OR":
-            return f"CASE WHEN {condition} THEN CAST(0 AS BIGINT) ELSE {token} END"
-        return f"CASE WHEN {condition} THEN {token} ELSE CAST(0 AS BIGINT) END"
-
-    return replace(part, sql=replace_warnings(part.sql, part.facts.tables, guard))
+    return join_conditions(node, guard_warnings(keyword, parts, joining=node.is_in_join))
 
 
 @lowers(Not)

@@ -19,7 +19,7 @@ from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Res
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.transactions import statements
-from aurora_mysql.util.closing_stream import ClosingStream
+from aurora_mysql.util.closing_stream import ClosingStream, close
 
 _Batch = TypeVar("_Batch")
 
@@ -191,9 +191,7 @@ async def _run_autocommit(
             ctx.next_isolation = ctx.next_read_only = None
         if isinstance(result, ResultSet | EncodedResult) and isinstance(result.rows, AsyncIterator):
             rows: AsyncIterator[Any] = result.rows
-            # However the stream ends, the query's rows are closed first, and then its transaction.
-            cleanup = ClosingStream(rows, transaction.rollback).aclose
-            result.rows = ClosingStream(_stream_and_commit(rows, transaction), cleanup)
+            result.rows = ClosingStream(_stream_and_commit(rows, transaction), partial(_end_query, rows, transaction))
             return result
         if isinstance(result, LocalInfile):
             result.consume = partial(_load_and_commit, result.consume, transaction)
@@ -232,6 +230,14 @@ async def _stream_and_commit(rows: AsyncIterator[_Batch], transaction: Transacti
     async for batch in rows:
         yield batch
     await transaction.commit()
+
+
+async def _end_query(rows: AsyncIterator[_Batch], transaction: Transaction) -> None:
+    """Close the rows of an autocommit query, and then end its transaction."""
+    try:
+        await close(rows)
+    finally:
+        await transaction.rollback()
 
 
 async def _undo_load(transaction: Transaction, savepoint: Mark) -> None:

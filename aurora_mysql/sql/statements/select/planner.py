@@ -27,7 +27,8 @@ from aurora_mysql.sql.parse.parser import parse_fingerprint, substitute_literals
 from aurora_mysql.sql.parse.rollup_calls import restore_rollup_calls
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.row_query import LiteralVariants, RowQuery
+from aurora_mysql.sql.run.literal_variants import LiteralVariants
+from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.select.locking import (
     IS_INSERT_VALUE,
     LockClause,

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.sql.lower.duckdb import predicates
+from aurora_mysql.sql.lower.duckdb import connectives
 from tests.support.query_session import DuckDbSession
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -24,7 +24,7 @@ def test_grouping_terms_by_table_keeps_results(tmp_path: Path, monkeypatch: pyte
         queries = [f"SELECT a.id, b.id FROM t a, t b WHERE {condition} ORDER BY 1, 2" for condition in _CONDITIONS]
         expected = [await q.select(query) for query in queries]
         assert all(expected)
-        monkeypatch.setattr(predicates, "_OPERAND_THRESHOLD", 2)
+        monkeypatch.setattr(connectives, "_OPERAND_THRESHOLD", 2)
         assert [await q.select(query) for query in queries] == expected
 
     with_session(tmp_path, work)

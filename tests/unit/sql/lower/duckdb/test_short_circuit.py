@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from aurora_mysql.sql.lower.duckdb.connectives import guard_warnings
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.lower.duckdb.facts import WARN, SqlFacts, label_warnings
-from aurora_mysql.sql.lower.duckdb.predicates import guard_warnings
 from aurora_mysql.sql.type_rules import types
 
 FIRST, SECOND = frozenset((1,)), frozenset((2,))
