@@ -24,9 +24,9 @@ class AdmissionControl:
         self._deferred: deque[Callable[[], None]] = deque()
         self._until_s: float | None = None
         self._short_commands = 0
-        #: Tasks waiting in :meth:`wait_for_slot`, and the number of slots left in this iteration.
+        #: Tasks waiting in :meth:`wait_for_slot`, and the number of slots left until the next refill.
         self._waiting: deque[asyncio.Future[None]] = deque()
-        self._free_slots: int | None = None
+        self._free_slots = MAX_UNCACHED_STATEMENTS
 
     def try_admit(self, *, is_short: bool = False) -> bool:
         """Return True if a statement may start now. Otherwise the caller must :meth:`defer` it."""
@@ -56,11 +56,10 @@ class AdmissionControl:
 
     async def wait_for_slot(self) -> None:
         """Wait until an uncached statement may start."""
-        if self._free_slots is None:
-            self._free_slots = MAX_UNCACHED_STATEMENTS
-            self._loop.call_soon(self._wake_waiters)
         if self._free_slots:
             self._free_slots -= 1
+            if not self._free_slots:  # a refill costs an iteration of its own
+                self._loop.call_soon(self._wake_waiters)
             return
         waiter = self._loop.create_future()
         self._waiting.append(waiter)
@@ -68,10 +67,9 @@ class AdmissionControl:
 
     def _wake_waiters(self) -> None:
         if not self._waiting:
-            self._free_slots = None
+            self._free_slots = MAX_UNCACHED_STATEMENTS
             return
         self._loop.call_soon(self._wake_waiters)
-        self._free_slots = 0
         for _ in range(min(MAX_UNCACHED_STATEMENTS, len(self._waiting))):
             waiter = self._waiting.popleft()
             if not waiter.done():  # done means cancelled: the client disconnected
