@@ -130,6 +130,8 @@ class Engine:
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None
+        #: True while there is a commit log.
+        self.is_writer = False
         self.failure: Exception | None = None
         #: Raises an error for a session that may not write. The core declines writes while it is set.
         self.write_guard: Callable[[ClientSession], None] | None = None
@@ -232,10 +234,6 @@ class Engine:
     @property
     def applied_lsn(self) -> Lsn:
         return self.apply_queue.applied_lsn
-
-    @property
-    def is_writer(self) -> bool:
-        return self._log is not None
 
     @property
     def commit_log(self) -> CommitLog:
@@ -419,6 +417,7 @@ class Engine:
             timeout_s=self.options.commit_timeout_s,
             directory=self.directory,
         )
+        self.is_writer = True
         self._publish()
         return self._log
 
@@ -428,6 +427,7 @@ class Engine:
             self.native.take_back_all()
             self._log.fenced()
             self._log = None
+            self.is_writer = False
             self._publish()
 
     # --- schema ----------------------------------------------------------------------------------------------

@@ -143,7 +143,7 @@ class CommandHandler:
             return
         self._begin()
         record_statement(self.responses, self.shared, payload, sql)
-        self.run_text(sql, normalized)
+        self.run_text(sql, None if normalized is None or self.native.lookup.has_missed(normalized) else normalized)
 
     def run_text(self, sql: str, normalized: Cut | None = None) -> None:
         """Run SQL text: eagerly if `normalized` is in the text cache, otherwise as a task."""

@@ -67,6 +67,10 @@ class NativeLookup:
         """True if the caches had an entry for the exact text of the last command."""
         return self._sighting is not None and self._sighting.is_repeated and self._sighting.folded_sql is None
 
+    def has_missed(self, normalized: Cut) -> bool:
+        """Return True if :meth:`find_text` has just found no entry for `normalized` in the text cache."""
+        return self._uncompiled is not None and self._uncompiled[1] is normalized.key
+
     def take_sighting(self) -> Sighting | None:
         """Return the shape of the last command, or None if a folded statement already serves it."""
         sighting = self._sighting
@@ -78,9 +82,10 @@ class NativeLookup:
     ) -> PythonReason | None:
         """Return why the core has no statement for a COM_QUERY, or None if it has one."""
         self._forget()
-        self._sighting = Sighting(sql)
         reason: PythonReason | None = PythonReason.TOO_LARGE if len(sql) > MAX_CACHED_CHARS else PythonReason.TEXT
-        if normalized is not None:
+        if normalized is None:
+            self._sighting = Sighting(sql)
+        else:
             reason = self._find_exact_text(native, sql, normalized)
         return None if reason in _UNCACHED and self._has_folded(native, ClientCommand(payload[1:])) else reason
 
@@ -159,7 +164,6 @@ class NativeLookup:
 
     def _find_exact_text(self, native: NativeStatements, sql: str, normalized: Cut) -> PythonReason | None:
         key = native.refine(normalized.key, normalized.literals)
-        self._note_sighting(key, is_repeated=True)
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 self._uncompiled = native, normalized.key, normalized.literals, key
@@ -168,6 +172,7 @@ class NativeLookup:
             compiled = native.compile(self._client.ctx, key, known, sql, normalized.literals)
         elif key is not normalized.key and not isinstance(compiled, PythonReason):
             native.cache.add(sql, compiled)  # the core keeps only the recent variants
+        self._note_sighting(key, is_repeated=True)
         self._found = native, key
         return compiled if isinstance(compiled, PythonReason) else None
 

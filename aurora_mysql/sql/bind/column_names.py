@@ -12,6 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.scope import split_name
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH, ColumnNameTemplate, Spelling
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
@@ -106,10 +107,11 @@ class ColumnNames:
         if template is not None and not template.uses_value and any(isinstance(part, int) for part in template.parts):
             self._inner_templates.setdefault(name, []).append(template)
 
-    def take_inner_template(self, name: str) -> ColumnNameTemplate | None:
-        """Return the template of the next recorded item that has this name."""
-        templates = self._inner_templates.get(name)
-        return None if not templates else templates.pop(0) if len(templates) > 1 else templates[0]
+    def assign_inner_templates(self, columns: Sequence[OutputColumn], headings: dict[int, ColumnNameTemplate]) -> None:
+        """Give each result column without a heading the template of the next recorded item that has its name."""
+        for position, column in enumerate(columns):
+            if templates := self._inner_templates.get(column.name):
+                headings.setdefault(position, templates.pop(0) if len(templates) > 1 else templates[0])
 
     def mark_spelled(self, select: exp.Expression, position: int) -> None:
         """Record that the result depends on how an item is written."""

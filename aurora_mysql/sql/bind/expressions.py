@@ -115,7 +115,7 @@ def _note_numeric_placeholders(plan_ctx: PlanContext, node: Expr) -> None:
         plan_ctx.numeric_placeholders.update(plan_ctx.placeholders[index] for index in indexes)
 
 
-binds(exp.Paren, exp.Alias)(lambda binder, node, scope: binder.bind(node.this, scope))
+binds(exp.Paren, exp.Alias)(lambda binder, node, scope: binder.bind(node.args["this"], scope))
 binds(exp.Count, exp.GroupConcat)(bind_aggregate)
 binds(exp.Window)(bind_window)
 

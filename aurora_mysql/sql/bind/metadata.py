@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bind.scope import Grouping
@@ -53,7 +54,7 @@ _MAX_NODES = 256
 
 def set_origin(out: OutputColumn, e: Expr, group: Grouping | None, *, is_materialized: bool) -> None:
     """Record how the select item `e` is computed. With `is_materialized`, MySQL reads it from a temporary table."""
-    value = _ItemTrimmer(has_null_rows=group is not None and (group.implicit or group.rollup)).trim(e)
+    value = _ItemTrimmer().trim(e, group)
     out.nullable = value.nullable or (group is not None and group.rollup and value.operation != "count")
     source = None if out.column is None or out.table is None else (out.column, out.table)
     inner = e.origin.computed_by if e.origin is not None and value.operation == "derived" else None
@@ -133,12 +134,11 @@ def _define_computed(out: OutputColumn) -> ResultColumn:
 
 
 class _ItemTrimmer:
-    """Trims one select item. With `has_null_rows`, any column may be NULL, as in a ROLLUP row."""
+    """Trims one select item."""
 
-    def __init__(self, *, has_null_rows: bool) -> None:
-        self._has_null_rows, self._remaining = has_null_rows, _MAX_NODES
+    _remaining = _MAX_NODES
 
-    def trim(self, e: Expr) -> TrimmedItem:
+    def trim(self, e: Expr, group: Grouping | None) -> TrimmedItem:
         """Return `e` without the parts that don't matter. A column that a query computes becomes "derived"."""
         while e.operation in ("", "outer_item") or isinstance(e, Unsupported):
             e = e.args[0]
@@ -146,19 +146,20 @@ class _ItemTrimmer:
         if self._remaining < 0:
             return _UNKNOWN
         if (column := e.origin) is not None and e.operation in ("column", "grouped_column"):
-            is_outer = self._has_null_rows or column.relation is None or column.relation.nullable
+            has_null_rows = group is not None and (group.implicit or group.rollup)
+            is_outer = has_null_rows or column.relation is None or column.relation.nullable
             if (origin := column.computed_by) is not None:
                 return TrimmedItem("derived", e.type, (origin.value,), nullable=is_outer or origin.nullable)
             return TrimmedItem("column", e.type, nullable=is_outer or column.column is None or column.column.nullable)
         if isinstance(e, BoundLiteral):
             return _trim_literal(e)
         if isinstance(e, GroupKey | IntegerRangeCheck):
-            return self.trim(e.args[0])
+            return self.trim(e.args[0], group)
         if isinstance(e, GroupConcat):
             return TrimmedItem(e.operation, e.type, chars=e.max_bytes)
-        return _trim_subquery(e) if isinstance(e, Subquery) else self._trim_operation(e)
+        return _trim_subquery(e) if isinstance(e, Subquery) else self._trim_operation(e, group)
 
-    def _trim_operation(self, e: Expr) -> TrimmedItem:
+    def _trim_operation(self, e: Expr, group: Grouping | None) -> TrimmedItem:
         name, t = e.operation, e.type
         operands = (
             e.results if isinstance(e, BoundCase) else e.args[: e.width] if isinstance(e, BoundWindow) else e.operands
@@ -166,7 +167,7 @@ class _ItemTrimmer:
         rules = FUNCTIONS.get(name, DEFAULT_RULES)
         if len(operands) > self._remaining:
             return TrimmedItem(name, t, rules=rules) if t.kind == "bool" else TrimmedItem("unknown", t)
-        item = TrimmedItem(name, t, tuple(map(self.trim, operands)), rules=rules)
+        item = TrimmedItem(name, t, tuple(map(partial(self.trim, group=group), operands)), rules=rules)
         if isinstance(e, BoundCast):
             item.chars = e.length
             if e.target == "year":

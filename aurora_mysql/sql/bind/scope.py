@@ -209,7 +209,7 @@ def record_column_read(plan_ctx: PlanContext, relation: Relation | None, *names:
         actor, privilege = relation.column_privilege
         if clause != "field list":
             privilege = ("SELECT", *privilege[1:])
-        plan_ctx.needs.add_columns(privilege, names, actor)
+        plan_ctx.needs.columns[actor][privilege].update(names)
 
 
 def split_name(node: exp.Expression) -> list[str]:

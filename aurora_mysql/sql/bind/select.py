@@ -37,7 +37,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     """Bind a SELECT. The order of the steps decides which error a query with several gets."""
     if clause := next(filter(node.args.get, _UNSUPPORTED_CLAUSES), None):
         raise unsupported(clause.upper())
-    if not node.expressions:
+    if not node.args.get("expressions"):
         raise mysql_error(ER.PARSE_ERROR, "FROM", 1)
     binder, context, scope = queries.binder, queries.context, Scope(parent=parent)
     state, is_distinct = binder.state if node is queries.top else None, node.args.get("distinct") is not None
@@ -84,7 +84,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
         is_derived=node is queries.derived,
         materialized=not MERGED.get(node),
     )
-    select = complete_order(queries, node, scope, select)
+    complete_order(queries, node, scope, select)
     if state is not None:
         return stateful_select.divide(queries, state, scope, select, order)
     _record_use(queries, node, parent, select)
@@ -118,10 +118,10 @@ def _restart_as_aggregate(binder: Binder, scope: Scope) -> bool:
 def _bind_from(queries: QueryBinder, node: exp.Select, scope: Scope) -> None:
     source = node.args.get("from_")
     joins = node.args.get("joins") or []
-    aggregates = node.args.get("group") is not None or contains_aggregate(*node.expressions)
+    aggregates = node.args.get("group") is not None or contains_aggregate(*node.args["expressions"])
     ignores_order = aggregates and not any(map(_has_ordered_aggregate, node.expressions))
     queries.consumers += ignores_order
-    FromClause(queries, scope).bind(None if source is None else source.this, joins)
+    FromClause(queries, scope).bind(None if source is None else source.args["this"], joins)
     queries.consumers -= ignores_order
 
 
@@ -133,7 +133,7 @@ def _bind_where(binder: Binder, node: exp.Select, scope: Scope) -> tuple[Expr, .
     if (where := node.args.get("where")) is None:
         return ()
     scope.clause = "where clause"
-    condition = binder.bind_condition(where.this, scope)
+    condition = binder.bind_condition(where.args["this"], scope)
     if binder.context.relations:
         push_down_names(where.this, scope)
     return (condition,)

@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Generic, Protocol, TypeVar
 
 from aurora_mysql.sql.caches.object_sizes import measure
@@ -166,7 +167,7 @@ class CacheBudget:
     def add(self, entry: Entry, *, on_trial: bool = False) -> None:
         """Charge an entry that its cache has just stored, and evict others to make room. Discard a huge one."""
         parts = tuple(entry.list_parts())
-        if entry.size_bytes + sum([part.size_bytes for part in parts]) > self.max_entry_bytes:
+        if entry.size_bytes + sum(map(attrgetter("size_bytes"), parts)) > self.max_entry_bytes:
             entry.discard()
             return
         self._append(entry, parts, on_trial=on_trial)

@@ -82,9 +82,7 @@ def bind_statement(
     queries.context.found_names, queries.context.runs_calls_first = names, runs_calls_first
     query = queries.query(ast, None)
     plan_ctx.spelling = plan_ctx.spelling or queries.column_names.make_spelling()
-    for position, column in enumerate(query.columns):
-        if (template := queries.column_names.take_inner_template(column.name)) is not None:
-            plan_ctx.headings.setdefault(position, template)
+    queries.column_names.assign_inner_templates(query.columns, plan_ctx.headings)
     if isinstance(plan_ctx, RecordingContext):
         plan_ctx.bound_queries.append((get_locked_query(query), queries.planner))
     return BoundStatement(queries, query)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from aurora_mysql.catalog.accounts import routine_level
@@ -66,7 +68,8 @@ class RequiredPrivileges:
     def __init__(self) -> None:
         self.security_ctx = INVOKER
         self._privileges: dict[SecurityContext, set[Privilege]] = {}
-        self._columns: dict[SecurityContext, dict[Privilege, set[str]]] = {}
+        #: The names of the columns on which each privilege is required.
+        self.columns: dict[SecurityContext, dict[Privilege, set[str]]] = defaultdict(partial(defaultdict, set))
 
     def use_context(self, security_ctx: SecurityContext | None) -> AbstractContextManager[None]:
         """Attribute the privileges recorded in the block to `security_ctx`. None keeps the current context."""
@@ -84,17 +87,16 @@ class RequiredPrivileges:
     def add(self, privilege: str, database: str = "", table: str = "") -> None:
         self._privileges.setdefault(self.security_ctx, set()).add((privilege, database, table))
 
-    def add_columns(self, need: Privilege, names: Iterable[str], security_ctx: SecurityContext | None = None) -> None:
-        own = self._columns.setdefault(self.security_ctx if security_ctx is None else security_ctx, {})
-        own.setdefault(need, set()).update(names)
+    def add_columns(self, need: Privilege, names: Iterable[str]) -> None:
+        self.columns[self.security_ctx][need].update(names)
 
     def collect(self) -> tuple[ContextPrivileges, ...]:
         """Return the requirements recorded so far, the invoker's first."""
-        contexts = dict.fromkeys((INVOKER, *self._privileges, *self._columns))
+        contexts = dict.fromkeys((INVOKER, *self._privileges, *self.columns))
         requirements = []
         for security_ctx in contexts:
             privileges = frozenset(self._privileges.get(security_ctx, ()))
-            columns = {need: frozenset(names) for need, names in self._columns.get(security_ctx, {}).items()}
+            columns = {need: frozenset(names) for need, names in self.columns.get(security_ctx, {}).items()}
             if privileges or columns:
                 requirements.append(ContextPrivileges(security_ctx, privileges, columns))
         return tuple(requirements)

@@ -284,4 +284,4 @@ def measure_literal(value: Value) -> tuple[int, int]:
 
 def make_variant_key(pinned: Sequence[int], sized: Sequence[int], params: Sequence[Value]) -> tuple[Hashable, ...]:
     """Return a key that is equal for the parameters that one plan serves."""
-    return (*(literal_key(params[at]) for at in pinned), *(measure_literal(params[at]) for at in sized))
+    return (*map(literal_key, map(params.__getitem__, pinned)), *map(measure_literal, map(params.__getitem__, sized)))

@@ -28,7 +28,7 @@ from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import CurrentRow, DerivedSource, SuppliedSource, TableSource, list_sources
 from aurora_mysql.sql.bound_tree.subqueries import InQuery, Scalar, Subquery
-from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
+from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged
 from aurora_mysql.sql.plan.merging import Flattener, Nest
 from aurora_mysql.sql.plan.pushdown import push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
@@ -166,10 +166,13 @@ class BlockPlan:
 
 def find_column(expr: Expr, merged: Merged) -> tuple[Source, int] | None:
     """Return the column by which `expr` sorts, if it is just a column."""
-    expr = resolve(expr, merged)
-    if isinstance(expr, LocalTime):
-        expr = resolve(expr.args[0], merged)
-    return (expr.source, expr.position) if isinstance(expr, ColumnRef) else None
+    while expr.keeps_value or isinstance(expr, LocalTime):
+        expr = expr.args[0]
+    if not isinstance(expr, ColumnRef):
+        return None
+    if expr.source in merged and expr.position != ROW_NUMBER:
+        return find_column(merged[expr.source].items[expr.position], merged)
+    return expr.source, expr.position
 
 
 def find_key_column(key: Expr, merged: Merged) -> tuple[Source, int] | None:

@@ -10,7 +10,7 @@ from itertools import filterfalse, islice, product
 from operator import attrgetter
 from typing import Literal
 
-from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import TableSource
@@ -313,15 +313,11 @@ def _weigh(table: Table, searched: Range) -> float:
         if one.role == "null_safe" and one.values[0].type.kind == "null":
             weight += 0.2
         else:
-            weight += _weigh_type(table.columns[one.position].type) - 0.1 * (not one.is_one_value)
+            t = table.columns[one.position].type
+            # A short string is often a status or a kind.
+            is_code = t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS
+            weight += (0.6 if t.name in _COARSE_TYPES else 0.8 if is_code else 1) - 0.1 * (len(one.values) != 1)
     return weight
-
-
-def _weigh_type(t: ColumnType) -> float:
-    """Return more for a type whose values usually select fewer rows. A short string is often a status or a kind."""
-    if t.name in _COARSE_TYPES:
-        return 0.6
-    return 0.8 if t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS else 1
 
 
 def _match(index: TableIndex, restrictions: Alternative) -> Range:

@@ -13,8 +13,8 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.charsets import CODECS
-from aurora_mysql.session.mysql.protocol.text_encoding import encode_names, encode_str
-from aurora_mysql.session.mysql.protocol.wire import lenenc_bytes, lenenc_int
+from aurora_mysql.session.mysql.protocol.text_encoding import encode_str
+from aurora_mysql.session.mysql.protocol.wire import PREFIX, lenenc_bytes, lenenc_int
 from aurora_mysql.sql.result import ResultColumn
 
 
@@ -102,27 +102,27 @@ def column_definition(column: ResultColumn, collation: str) -> bytes:
     """Build a protocol 4.1 column definition for a client that receives text in `collation`."""
     charset = CHARSETS[COLLATIONS[collation].charset]
     codec = CODECS.get(charset.name, "utf-8")
-    names = (column.schema, column.table, column.org_table, column.name, column.org_name)
+    packet = b"\x03def"
+    for name in (column.schema, column.table, column.org_table, column.name, column.org_name):
+        try:  # nearly all names are short and valid
+            data = name.encode(codec)
+            packet += PREFIX[len(data)] + data
+        except (UnicodeEncodeError, IndexError):
+            packet += lenenc_bytes(encode_str(name, codec))
     binary = column.collation_id == constants.COLLATION_BINARY
     length_bytes = column.length_bytes
     if not binary and length_bytes < 0xFFFFFFFF:
         length_bytes = length_bytes * charset.max_bytes // 4  # a ResultColumn counts in utf8mb4
-    return b"".join(
-        (
-            b"\x03def",
-            encode_names(names, codec),
-            b"\x0c",
-            struct.pack(
-                "<HIBHBH",
-                constants.COLLATION_BINARY if binary else COLLATIONS[collation].id,
-                min(length_bytes, 0xFFFFFFFF),
-                column.type_code,
-                column.flags & 0x7FFF,  # without NUM, which clients set themselves
-                column.decimals,
-                0,
-            ),
-        )
+    fixed_fields = struct.pack(
+        "<HIBHBH",
+        constants.COLLATION_BINARY if binary else COLLATIONS[collation].id,
+        min(length_bytes, 0xFFFFFFFF),
+        column.type_code,
+        column.flags & 0x7FFF,  # without NUM, which clients set themselves
+        column.decimals,
+        0,
     )
+    return packet + b"\x0c" + fixed_fields
 
 
 #: The definition sent for every parameter of a prepared statement; the client chooses the actual type.

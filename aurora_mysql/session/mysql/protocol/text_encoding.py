@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from datetime import datetime, time, timedelta
 from decimal import Decimal
-
-from aurora_mysql.session.mysql.protocol.wire import PREFIX, lenenc_bytes
 
 
 def convert_value(codec: str, value: object) -> object:
@@ -32,18 +29,6 @@ def encode_str(value: str, codec: str) -> bytes:
         if codec == "utf-8":
             return value.encode(codec, "surrogateescape" if _only_escapes(value) else "replace")
         return value.encode(codec, "replace")
-
-
-def encode_names(names: Sequence[str], codec: str) -> bytes:
-    """Return consecutive length-encoded strings. Each result column has five, nearly all of them short and valid."""
-    encoded = b""
-    for name in names:
-        try:
-            data = name.encode(codec)
-            encoded += PREFIX[len(data)] + data
-        except (UnicodeEncodeError, IndexError):
-            encoded += lenenc_bytes(encode_str(name, codec))
-    return encoded
 
 
 def _only_escapes(value: str) -> bool:

@@ -25,7 +25,7 @@ from aurora_mysql.sql.bind.system_table_filters import make_loader, may_read_col
 from aurora_mysql.sql.bound_tree.expressions import Expr
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn, Source
 from aurora_mysql.sql.bound_tree.sources import NO_HINTS, IndexHints, Join, SuppliedSource, SystemSource, TableSource
-from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.plan import PlanContext, Privilege
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
@@ -75,23 +75,22 @@ def resolve_table(node: exp.Table, plan_ctx: PlanContext) -> Table:
     raise MySQLError(ER.WRONG_OBJECT, "HY000", message)
 
 
-def lookup_for_read(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
-    """Look up a table that a query reads, and record the privilege that this requires.
+def lookup_for_read(
+    node: exp.Table, current: str, plan_ctx: PlanContext
+) -> tuple[Table | View | SystemTable, Privilege]:
+    """Look up a table that a query reads, and record and return the privilege that this requires.
 
     The targets of a write are exempt: :mod:`aurora_mysql.sql.statements.dml.privileges` records theirs.
     """
     name, _, database = split_name(node)
     database = database or current
+    if database and plan_ctx.services.system_tables.find(database, name) is not None:
+        database, name = database.lower(), name.lower()  # the names of system tables are case-insensitive
+    privilege = read_privilege(node), database, name
     if database and not is_target(node):
         with plan_ctx.needs.use_context(get_security_context(node)):
-            plan_ctx.require_on_table(read_privilege(node), *_grant_name(plan_ctx, database, name))
-    return lookup_relation(node, current, plan_ctx)
-
-
-def _grant_name(plan_ctx: PlanContext, database: str, name: str) -> tuple[str, str]:
-    """Return the name as it appears in grants. The names of system tables are case-insensitive."""
-    is_system_table = plan_ctx.services.system_tables.find(database, name) is not None
-    return (database.lower(), name.lower()) if is_system_table else (database, name)
+            plan_ctx.require_on_table(*privilege)
+    return lookup_relation(node, current, plan_ctx), privilege
 
 
 def lookup_relation(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
@@ -134,8 +133,8 @@ def bind_stored_table(context: BindContext, table: Table, alias: str, hints: Ind
     if table.id not in [one.id for one in context.tables]:
         context.tables.append(table)
     columns = [RelationColumn(c.name, t, c, c.invisible) for c, t in _list_typed_columns(table)]
-    irregular = context.plan_ctx.engine.irregular_values.get(table.id)
-    context.plan_ctx.dependencies.add_irregular(table.id, irregular)
+    irregular = context.plan_ctx.engine.irregular_values.for_tables([table]).get(table.id)
+    context.plan_ctx.dependencies.add_irregular(table.id, irregular or 0)
     if irregular:
         for column in columns:
             column.type = _allow_irregular(column.type, irregular)
@@ -226,11 +225,10 @@ class FromClause:
             if name.lower() == "dual" and not this.args.get("quoted"):
                 return None
         plan_ctx = self.context.plan_ctx
-        source = lookup_for_read(node, self.queries.database, plan_ctx)
-        database = db or self.queries.database
+        source, privilege = lookup_for_read(node, self.queries.database, plan_ctx)
         actor = get_security_context(node) or plan_ctx.needs.security_ctx
         if isinstance(source, SystemTable):
-            tree = self.system_table(node, source, database, alias)
+            tree = self.system_table(node, source, db or self.queries.database, alias)
         elif isinstance(source, View):
             with plan_ctx.needs.use_context(actor.enter_view(source)):
                 tree = self.view(source, alias)
@@ -241,7 +239,7 @@ class FromClause:
         if node.args.get("partition") is not None:
             self.restrict_to_partitions(tree, node)
         if not isinstance(source, Table) or not source.temporary:
-            tree.relations[0].column_privilege = (actor, (read_privilege(node), *_grant_name(plan_ctx, database, name)))
+            tree.relations[0].column_privilege = actor, privilege
         return tree
 
     def restrict_to_partitions(self, tree: JoinTree, node: exp.Table) -> None:

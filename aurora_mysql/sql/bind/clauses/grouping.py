@@ -44,7 +44,7 @@ def only_full_group_by(plan_ctx: PlanContext) -> bool:
 def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs | None:
     """Set `scope.group` if the query has GROUP BY or aggregates. Return the dependences among its select items."""
     context = binder.context
-    items, windows = node.expressions, node.args.get("windows") or ()
+    items, windows = node.args["expressions"], node.args.get("windows") or ()
     uses_windows = windows and contains_window(*filter(None, (*items, node.args.get("order"))))
     parts = list(filter(None, (*items, node.args.get("having"), *(windows if uses_windows else ()))))
     if node.args.get("group") is not None:

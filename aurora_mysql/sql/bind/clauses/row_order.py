@@ -76,13 +76,13 @@ def find_input_order(queries: QueryBinder, relations: Sequence[Relation], select
     )
 
 
-def complete_order(queries: QueryBinder, node: exp.Select, scope: Scope, select: BoundSelect) -> BoundSelect:
-    """Return `select` with the order that breaks its ties."""
+def complete_order(queries: QueryBinder, node: exp.Select, scope: Scope, select: BoundSelect) -> None:
+    """Give `select` the order that breaks its ties."""
     group = scope.group
     has_ordered_values = bool(select.windows) or any(one.operation in ORDERED_AGGREGATES for one in scope.aggregates)
     has_ordered_values |= group is not None and not group.strict
     if not has_ordered_values and (not (select.keeps_order or select.is_derived) or (group and not group.nodes)):
-        return select
+        return
     input_order = find_input_order(queries, scope.relations, select)
     select.ties = _choose_ties(queries, node, scope, select)
     ties: Sequence[OrderTerm] = ()
@@ -93,8 +93,8 @@ def complete_order(queries: QueryBinder, node: exp.Select, scope: Scope, select:
     if select.is_derived:
         is_sorted = bool(select.order or ties)
         select.has_sort_keys = is_sorted or (select.ties is Ties.READ_ORDER and _has_read_keys(queries, scope, select))
-    # The planner remembers its plan of `select`, which lacks this order.
-    return replace(select, input_order=input_order, order=(*select.order, *ties)) if input_order or ties else select
+    select.input_order = input_order
+    select.order = (*select.order, *ties)
 
 
 def _choose_ties(queries: QueryBinder, node: exp.Select, scope: Scope, select: BoundSelect) -> Ties:

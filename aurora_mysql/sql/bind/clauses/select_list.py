@@ -37,7 +37,7 @@ _MAX_SEARCHED_ITEMS = 32
 def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[Entry]:
     """Return the select items with stars expanded."""
     entries: list[Entry] = []
-    for position, item in enumerate(node.expressions):
+    for position, item in enumerate(node.args["expressions"]):
         if isinstance(item, exp.Star):
             if not scope.relations:
                 raise mysql_error(ER.NO_TABLES_USED)
@@ -101,7 +101,7 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
     """Bind `scope.entries`, and make their aliases visible to the later clauses."""
     context, items, columns, aliases = queries.context, [], [], dict[str, Expr]()
     scope.clause = "field list"
-    has_window = contains_window(*node.expressions)
+    has_window = contains_window(*node.args["expressions"])
     is_stored = context.plan_ctx.stores_values and node is queries.top
     is_exact = bool(MERGED.get(node) or EXACT.get(node)) or is_stored
     is_nameless = NAMELESS.get(node)

@@ -12,7 +12,7 @@ from functools import cache, partial
 from importlib import resources
 from itertools import count
 from pathlib import Path
-from typing import Concatenate, ParamSpec
+from typing import Concatenate, ParamSpec, TypeVar
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
@@ -35,6 +35,7 @@ from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
 
 _Operands = ParamSpec("_Operands")
+_Result = TypeVar("_Result")
 
 #: This bounds the time of compiling, also where subqueries are repeated within each other.
 MAX_INSTRUCTIONS = 20_000
@@ -124,17 +125,17 @@ class Assembler:
             self.emit(instructions.once(self.allocate(), end))
             yield
 
-    @contextmanager
-    def in_prologue(self) -> Iterator[None]:
-        """Run the block's instructions first. Those of a nested block precede those of the enclosing one."""
+    def in_prologue(self, emit_body: Callable[[], _Result]) -> _Result:
+        """Run the instructions of `emit_body` first. Those of a nested call precede those of the enclosing one."""
         outer, self._code = self._code, []
         self.emit = self._code.append
         try:
-            yield
+            result = emit_body()
             self._prologue += self._code
         finally:
             self._code = outer
             self.emit = outer.append
+        return result
 
     @property
     def length(self) -> int:
@@ -175,11 +176,11 @@ class Assembler:
         """Run the block for each row of a buffer."""
         cursor = self.make_cursor()
         self.emit(instructions.scan(cursor, buffer))
-        with self.skippable() as end:
-            start = self.place(self.make_label())
-            self.emit(instructions.next_buffered(cursor, registers, end))
-            yield
-            self.emit(instructions.jump(start))
+        end = self.make_label()
+        start = self.make_label()
+        self._code += start, instructions.next_buffered(cursor, registers, end)
+        yield
+        self._code += instructions.jump(start), end
 
     def add_constant(self, value: Value) -> Register:
         key = literal_key(value)

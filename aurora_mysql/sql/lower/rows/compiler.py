@@ -127,8 +127,7 @@ class ExpressionCompiler:
         if isinstance(expr, (Cast, CollationKey)) and self._is_from_literals(expr):
             # As in MySQL, an invalid literal is reported even if no row is compared with it.
             if expr not in self._hoisted:
-                with self.code.in_prologue():
-                    self._hoisted[expr] = handler(self, expr)
+                self._hoisted[expr] = self.code.in_prologue(partial(handler, self, expr))
             return self._hoisted[expr]
         if isinstance(expr, Subquery) and not dependencies.find(expr) and expr.query in dependencies.run_once:
             handler = ExpressionCompiler._compile_shared_subquery
@@ -244,8 +243,7 @@ class ExpressionCompiler:
         """Return the rows of an uncorrelated query with effects, which all its readers share."""
         code = self.code
         if query not in self._shared_rows:
-            with code.in_prologue():
-                self._shared_rows[query] = code.allocate(), code.make_buffer()
+            self._shared_rows[query] = code.allocate(), code.in_prologue(code.make_buffer)
         is_started, buffer = self._shared_rows[query]
         with code.skippable() as end:
             code.emit(instructions.once(is_started, end))

@@ -96,9 +96,9 @@ class RepetitionCompiler(NamedTuple):
         """Run the block for each unit."""
         code, units = self.compiler.code, self.state.units
         if repetition not in units:
-            with code.in_prologue():
-                units[repetition] = code.make_buffer()
-                code.emit(instructions.unpack(units[repetition], repetition.start, repetition.row_width))
+            units[repetition] = code.in_prologue(code.make_buffer)
+            unpack = instructions.unpack(units[repetition], repetition.start, repetition.row_width)
+            code.in_prologue(lambda: code.emit(unpack))
         with code.scan(units[repetition], unit := code.allocate_list(repetition.row_width)):
             yield unit
 
@@ -141,13 +141,16 @@ class RepetitionCompiler(NamedTuple):
         This is a part of the prologue, because MySQL reports an invalid literal even if no row is compared with it.
         """
         code = self.compiler.code
-        with code.in_prologue():
+
+        def fill() -> BufferId:
             buffer = code.make_buffer()
             with self._scan(repetition) as unit:
                 for number in self._dispatch(repetition, unit):
                     values = [self.compiler.compile(one[number]) for one in columns]
                     code.emit(instructions.append(buffer, values + unit if with_unit else values))
-        return buffer
+            return buffer
+
+        return code.in_prologue(fill)
 
     def _find(self, keys: RepeatedKeys, unit: list[Register]) -> Register:
         if keys not in self.state.keys:

@@ -96,8 +96,10 @@ def _try_parse_qualified_column(cursor: GrammarCursor) -> Node | None:
     are_names = is_word(table) and table not in RESERVED and is_word(column)
     if not are_names or following in _NAME_CONTINUATIONS or cursor.offsets:
         return None
-    cursor.position += 2
-    return make_node(exp.Column, this=make_identifier(cursor.advance()), table=make_identifier(cursor.tokens[start]))
+    cursor.position += 3
+    cursor.symbol = following
+    qualifier, _, name = cursor.tokens[start : start + 3]
+    return make_node(exp.Column, this=make_identifier(name), table=make_identifier(qualifier))
 
 
 def parse_arithmetic(cursor: GrammarCursor) -> Node:

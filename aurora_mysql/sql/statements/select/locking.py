@@ -96,7 +96,7 @@ def reads_no_rows(ast: exp.Expression, plan_ctx: PlanContext) -> bool:
     """Return True for ``WHERE 1 = 0`` or the like, with which clients ask for the columns of tables."""
     if (where := ast.args.get("where")) is None or (isinstance(ast, exp.Query) and not ast.args.get("from_")):
         return False
-    test = unwrap(where.this)
+    test = unwrap(where.args["this"])
     operands = [test.this, test.expression] if isinstance(test, exp.EQ | exp.NEQ) else [test]
     if not all(isinstance(one, exp.Boolean) or (isinstance(one, exp.Literal) and one.is_int) for one in operands):
         return False

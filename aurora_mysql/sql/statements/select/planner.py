@@ -60,7 +60,8 @@ def parse_shape(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Exp
     """Return the tree of the statement `text`, and make its literals the parameters of `plan_ctx`. Raises 1064."""
     tree, pinned = parse_fingerprint(shape, text)
     fold_names(tree, plan_ctx.catalog)
-    restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
+    if "ROLLUP" in shape.key.upper():
+        restore_rollup_calls(tree, plan_ctx.catalog, plan_ctx.database)
     plan_ctx.params = shape.params
     plan_ctx.pinned_params |= pinned
     if shape.hex_params:

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.session.mysql.protocol import binary_encoding, charsets
 from aurora_mysql.session.mysql.protocol import constants as c
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
-from aurora_mysql.session.mysql.protocol.text_encoding import encode_names
+from aurora_mysql.session.mysql.protocol.server_packets import column_definition
 from aurora_mysql.session.mysql.protocol.wire import Reader, frame_all, frames, lenenc_bytes
 from aurora_mysql.sql.result import ResultColumn
 from tests.support.result_encoding import UTF8, column_encoder
@@ -193,7 +193,9 @@ def test_long_statements_are_decoded_in_chunks(monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_long_and_unencodable_names_keep_their_length_prefixes() -> None:
-    assert encode_names(["a", "", "\u4e2d", "b" * 251], "latin-1") == b"\1a\0\1?\xfc\xfb\0" + b"b" * 251
+    column = ResultColumn("b" * 251, 253, schema="a", org_table="\u4e2d")
+    names = b"\1a\0\1?\xfc\xfb\0" + b"b" * 251 + b"\0"
+    assert column_definition(column, "latin1_swedish_ci").startswith(b"\3def" + names + b"\x0c")
 
 
 def test_the_numbers_of_consecutive_frames_wrap_around() -> None:
