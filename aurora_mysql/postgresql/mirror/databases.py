@@ -33,7 +33,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
-from aurora_mysql.sql.statements.show.table_sizes import TableSizes
+from aurora_mysql.sql.statements.show.table_sizes import estimate_size
 from aurora_mysql.sql.statements.show.view_text import view_columns
 
 MAINTENANCE_DATABASE = "postgres"
@@ -203,12 +203,12 @@ class MirrorDatabase:
         yield f"ALTER DATABASE {self.name} OWNER TO {quote_name(self.role if has_ddl else SUPERUSER)}"
 
     def _describe_facts(self, schema: MirrorSchema, visibility: Visibility) -> Iterator[str]:
-        engine, sizes = self._services.engine, TableSizes(self._services)
+        engine = self._services.engine
         oids = {(self._database, relation.source.name): str(oid) for oid, relation in schema.relations.items()}
         facts = Counter({("instance", "is_reader"): int(not engine.is_writer)})
         for key, table in schema.catalog.tables.items():
             if visibility.can_see_table(*key):
-                row_count, _, size_bytes = sizes.estimate_size(table)
+                row_count, _, size_bytes = estimate_size(self._services, table)
                 facts[f"database:{table.database}", "bytes"] += size_bytes
                 if key in oids:
                     facts[oids[key], "rows"], facts[oids[key], "bytes"] = row_count, size_bytes

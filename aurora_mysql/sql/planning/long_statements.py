@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Literal
@@ -18,6 +18,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.types import LongStatement
 from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.caches.cache_budget import CachedPlan
 from aurora_mysql.sql.caches.text_cache import cut
 from aurora_mysql.sql.context.plan import Plan
@@ -60,6 +61,7 @@ _MAX_COUNTED_LENGTHS = 10_000
 #: A short query is folded on the event loop, so longer ones are left alone.
 _MAX_INLINE_CHARS = 65_536
 
+_Selection = Literal["all", "long", "plain_lists"]
 ReadWhole = Callable[[], Awaitable[Statement]]
 
 
@@ -126,29 +128,18 @@ def try_fold_tokens(ctx: SessionContext, statement: Statement) -> tuple[Statemen
         # A backslash depends on the sql_mode that it was read with, and the core reads no leading zeros.
         if (kind == "s" and "\\" in tokens[at]) or (kind == "i" and tokens[at][0] == "0"):
             _, _, tokens[at] = to_literal(value)
-    bound = dict(_list_bound_values(statement))
-    for at in bound:
-        tokens[at] = "?"
+    bound = []  # The binder tells a bound value from a literal, so the sample must have placeholders too.
+    for at in sorted(statement.bound_positions):
+        if at in statement.literals or isinstance(tokens[at], BoundBytes):
+            bound.append(statement.literals[at][1] if at in statement.literals else bytes.fromhex(tokens[at][2:-1]))
+            tokens[at] = "?"
     text = encode_in_slices(join_with_hints(tokens), "surrogatepass")
-    values = tuple(bound.values()) if bound else None
-    found = _try_fold(
-        ctx, text, SqlMode.PIPES_AS_CONCAT, values, 0xFF, "long" if may_have_long_runs(statement) else "plain_lists"
-    )
-    if found is None:
+    selection: _Selection = "long" if may_have_long_runs(statement) else "plain_lists"
+    if (found := _try_fold(ctx, text, SqlMode.PIPES_AS_CONCAT, tuple(bound) or None, 0xFF, selection)) is None:
         return None
     sample, folded = found
     kept = {name: getattr(sample, name) for name in ("tokens", "literals", "bound_positions", "sample")}
     return replace(statement, **kept), folded
-
-
-def _list_bound_values(statement: Statement) -> Iterator[tuple[int, Value]]:
-    """Yield the position and the value of each bound token that the binder tells from a literal."""
-    for at in sorted(statement.bound_positions):
-        token = statement.tokens[at]
-        if isinstance(token, BoundBytes):
-            yield at, bytes.fromhex(token[2:-1])
-        elif at in statement.literals:
-            yield at, statement.literals[at][1]
 
 
 async def try_bind_sample(
@@ -160,7 +151,7 @@ async def try_bind_sample(
 
 
 def _try_fold_text(
-    ctx: SessionContext, sql: str, mode: SqlMode, values: tuple[Value, ...] | None, read_whole: ReadWhole
+    ctx: SessionContext, sql: str, mode: SqlMode, values: Row | None, read_whole: ReadWhole
 ) -> Statement | None:
     max_byte = MAX_BYTES.get(ctx.settings.character_set_connection)
     if max_byte is None or (SqlMode.NO_BACKSLASH_ESCAPES in mode and "\\" in sql):
@@ -172,18 +163,13 @@ def _try_fold_text(
     except UnicodeEncodeError:
         return None
     found = _try_fold(ctx, text, mode, values, max_byte, "all")
-    return (
-        None if found is None or may_warn_for_units(found[0]) else replace(found[0], units=Units(found[1], read_whole))
-    )
+    if found is None or may_warn_for_units(found[0]):
+        return None
+    return replace(found[0], units=Units(found[1], read_whole))
 
 
 def _try_fold(
-    ctx: SessionContext,
-    text: bytes,
-    mode: SqlMode,
-    values: tuple[Value, ...] | None,
-    max_byte: int,
-    selection: Literal["all", "long", "plain_lists"],
+    ctx: SessionContext, text: bytes, mode: SqlMode, values: Row | None, max_byte: int, selection: _Selection
 ) -> tuple[Statement, LongStatement] | None:
     if (fields := _native.fold_long_statement(text, values, max_byte, samples.LONG_UNITS, selection)) is None:
         return None

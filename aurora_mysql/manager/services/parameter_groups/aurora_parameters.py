@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from aurora_mysql.sql.context.variables.group_variables import VariableFields, parse_table
-
 #: They are only recorded. The roles that are attached to a cluster decide what it may access.
 ROLES = (
     "aurora_load_from_s3_role", "aurora_select_into_s3_role", "aws_default_bedrock_role", "aws_default_comprehend_role",
@@ -12,7 +10,7 @@ ROLES = (
 
 #: These tune parts of Aurora or of MySQL 5.7 that don't exist here, or ask for less than the server always does:
 #: passwords are masked in logs, commits are durable, and GRANT creates no account.
-TUNING: dict[str, VariableFields] = parse_table("""
+TUNING = """
     aurora_binlog_read_buffer_size 5242880 8192..536870912
     aurora_binlog_replication_max_yield_seconds 0 0..36000
     aurora_binlog_replication_sec_index_parallel_workers 0 0..1024
@@ -70,10 +68,10 @@ TUNING: dict[str, VariableFields] = parse_table("""
     sync_frm ON
     temp_pool OFF
     timed_mutexes OFF
-""") | {name: VariableFields(default="") for name in ROLES}
+""" + "\n".join(ROLES)
 
 #: Another value would change results, data or security, and is not implemented.
-UNCHANGEABLE = parse_table("""
+UNCHANGEABLE = """
     binlog_do_db
     binlog_ignore_db
     old_style_user_limits OFF
@@ -85,7 +83,7 @@ UNCHANGEABLE = parse_table("""
     replicate_wild_ignore_table
     secure_auth ON
     sysdate_is_now OFF
-""")
+"""
 
 #: Aurora spells these as options of mysqld.
 _HYPHENATED = """

@@ -1,43 +1,11 @@
-"""System variables that a parameter group can set, and SET can't. Ranges and most defaults are those of MySQL 8.0."""
+"""System variables that a parameter group can set, and SET can't. Ranges and most defaults are those of MySQL 8.0.
 
-from __future__ import annotations
-
-from typing import Required, TypedDict
-
-_MAX_SIGNED = 2**63 - 1
-
-
-class VariableFields(TypedDict, total=False):
-    """The fields of `Variable` that a line of a table sets."""
-
-    default: Required[bool | int | str]
-    low: int
-    high: int
-    choices: tuple[str, ...]
-
-
-def parse_table(table: str) -> dict[str, VariableFields]:
-    """Return fields of `Variable` by name. A line has a name, a default, and then ``low..high`` or the choices.
-
-    A range without `high` ends at the largest signed integer, and a line with only a name is a text that starts empty.
-    """
-    variables: dict[str, VariableFields] = {}
-    for line in table.strip().splitlines():
-        name, default, allowed = (*line.split(), "", "")[:3]
-        low, is_range, high = allowed.partition("..")
-        if is_range:
-            variables[name] = {"default": int(default), "low": int(low), "high": int(high or _MAX_SIGNED)}
-        elif allowed:
-            variables[name] = {"default": default, "choices": tuple(allowed.split(","))}
-        else:
-            value = int(default) if default.isdigit() else {"ON": True, "OFF": False}.get(default, default)
-            variables[name] = {"default": value}
-    return variables
-
+`define_static` in `variable_definitions.py` reads these tables.
+"""
 
 #: These tune parts of MySQL that don't exist here. `max_connect_errors` needs the host cache, which MySQL doesn't use
 #: with `skip_name_resolve` either, and the `ft_*` variables belong to MyISAM.
-TUNING = parse_table("""
+TUNING = """
     back_log 151 0..65535
     binlog_cache_size 32768 4096..
     binlog_checksum CRC32 NONE,CRC32
@@ -216,10 +184,10 @@ TUNING = parse_table("""
     table_open_cache_instances 16 1..64
     tablespace_definition_cache 256 256..524288
     thread_stack 1048576 131072..
-""")
+"""
 
 #: Another value would change results, data or security, and is not implemented.
-UNCHANGEABLE = parse_table("""
+UNCHANGEABLE = """
     check_proxy_users OFF
     innodb_autoinc_lock_mode 2 0..2
     innodb_ft_max_token_size 84 10..84
@@ -231,4 +199,4 @@ UNCHANGEABLE = parse_table("""
     replica_skip_errors OFF OFF
     replica_type_conversions
     slave_skip_errors OFF OFF
-""")
+"""

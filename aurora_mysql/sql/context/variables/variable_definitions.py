@@ -11,7 +11,7 @@ from typing import Any, Literal
 from aurora_mysql import __version__
 from aurora_mysql.catalog.engine_versions import DEFAULT_ENGINE_VERSION, MYSQL_80, MYSQL_84, EngineVersion
 from aurora_mysql.catalog.model import VariableValue
-from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE, VariableFields, parse_table
+from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED
 
 Scope = Literal["global", "session", "both"]
@@ -81,9 +81,23 @@ class Variable:
         return self.effect is not Effect.READ_ONLY and not self.is_static
 
 
-def define_static(effect: Effect, table: Mapping[str, VariableFields]) -> dict[str, Variable]:
-    """Return global variables that only a parameter group can set, from the other fields of each."""
-    return {name: Variable(effect, scope="global", is_static=True, **fields) for name, fields in table.items()}
+def define_static(effect: Effect, table: str) -> dict[str, Variable]:
+    """Return global variables that SET can't change. A line has a name, a default, and ``low..high`` or the choices.
+
+    A range without `high` ends at the largest signed integer, and a line with only a name is a text that starts empty.
+    """
+    variables = {}
+    for line in table.strip().splitlines():
+        name, default, allowed = (*line.split(), "", "")[:3]
+        low, is_range, high = allowed.partition("..")
+        if is_range:
+            variables[name] = Variable(effect, int(default), "global", int(low), int(high or 2**63 - 1), is_static=True)
+        elif allowed:
+            variables[name] = Variable(effect, default, "global", choices=tuple(allowed.split(",")), is_static=True)
+        else:
+            value = int(default) if default.isdigit() else {"ON": True, "OFF": False}.get(default, default)
+            variables[name] = Variable(effect, value, "global", is_static=True)
+    return variables
 
 
 def _static(default: VariableValue) -> Variable:
@@ -405,7 +419,7 @@ HINTABLE = frozenset(
 )  # fmt: skip
 #: Read-only variables that applications and monitoring tools query. Each has this server's real value, or MySQL 8.0's
 #: default if the feature does not exist here.
-_FIXED = parse_table("""
+_FIXED = """
     admin_port 33062
     basedir /
     bind_address *
@@ -441,8 +455,8 @@ _FIXED = parse_table("""
     ssl_key
     thread_handling one-thread-per-connection
     tmpdir /tmp
-""")
-VARIABLES |= {name: _fixed(fields["default"]) for name, fields in _FIXED.items()}
+"""
+VARIABLES |= {name: _fixed(one.default) for name, one in define_static(Effect.READ_ONLY, _FIXED).items()}
 VARIABLES |= define_static(HARMLESS, TUNING) | define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE)
 
 

@@ -20,32 +20,33 @@ def _estimate_row_bytes(table: Table) -> int:
     return sum(min(storage_bytes(column), 64) for column in table.user_columns) + 20
 
 
-class TableSizes:
-    """The estimates at one moment. They combine the column store's row counts with the last ANALYZE TABLE."""
+def estimate_rows(services: InstanceServices, table: Table) -> int:
+    """Combine the column store's row count with that of the last ANALYZE TABLE."""
+    stored = services.engine.apply_queue.deferral.estimate_stored_rows(table)
+    analysis = services.analyses.get(table.id)
+    if analysis is None or stored < analysis.stored_rows:  # a checkpoint has removed the deleted rows since
+        return stored
+    return analysis.rows + stored - analysis.stored_rows
 
-    def __init__(self, services: InstanceServices) -> None:
-        self._services = services
 
-    def estimate_rows(self, table: Table) -> int:
-        stored = self._services.engine.apply_queue.deferral.estimate_stored_rows(table)
-        analysis = self._services.analyses.get(table.id)
-        if analysis is None or stored < analysis.stored_rows:  # a checkpoint has removed the deleted rows since
-            return stored
-        return analysis.rows + stored - analysis.stored_rows
+def estimate_size(services: InstanceServices, table: Table) -> tuple[int, int, int]:
+    """Estimate (rows, average row length, data length) as InnoDB would store the table, in whole pages."""
+    rows = estimate_rows(services, table)
+    width = _estimate_row_bytes(table)
+    return rows, width if rows else 0, max(-(-rows * width // PAGE_BYTES), 1) * PAGE_BYTES
 
-    def estimate_size(self, table: Table) -> tuple[int, int, int]:
-        """Estimate (rows, average row length, data length) as InnoDB would store the table, in whole pages."""
-        rows = self.estimate_rows(table)
-        width = _estimate_row_bytes(table)
-        return rows, width if rows else 0, max(-(-rows * width // PAGE_BYTES), 1) * PAGE_BYTES
 
-    def estimate_cardinality(self, table: Table, index: Index, length: int) -> int:
-        """Estimate the distinct values of the first `length` parts of `index`, after :func:`refresh_cardinalities`.
+def count_pages(services: InstanceServices, table: Table) -> int:
+    return estimate_size(services, table)[2] // PAGE_BYTES
 
-        For a table that was not counted, return the last known number of rows.
-        """
-        counted = self._services.cardinalities.get(table, index, length)
-        return self._services.engine.table_sizes.get_last_estimate(table) if counted is None else counted
+
+def estimate_cardinality(services: InstanceServices, table: Table, index: Index, length: int) -> int:
+    """Estimate the distinct values of the first `length` parts of `index`, after :func:`refresh_cardinalities`.
+
+    For a table that was not counted, return the last known number of rows.
+    """
+    counted = services.cardinalities.get(table, index, length)
+    return services.engine.table_sizes.get_last_estimate(table) if counted is None else counted
 
 
 async def refresh_cardinalities(ctx: SessionContext, services: InstanceServices, tables: Iterable[Table]) -> None:

@@ -46,7 +46,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     Heading,
     text,
 )
-from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_cardinalities
+from aurora_mysql.sql.statements.show.table_sizes import refresh_cardinalities
 from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 from aurora_mysql.util.memoize import attribute_cache
 
@@ -117,14 +117,13 @@ def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     database = parse_listed_database(cur, plan_ctx)
 
     def rows(scan: Scan) -> list[Row]:
-        sizes = TableSizes(scan.services)
         result: list[Row] = []
         for name, kind in _list_tables(scan, database, plan.may_list):
             table = scan.catalog.table(database, name)
             if table is None:
                 result.append((name, *[None] * 16, "VIEW" if kind == "VIEW" else ""))
             else:
-                result.append((name, *build_table_status(table, sizes, scan.services)))
+                result.append((name, *build_table_status(table, scan.services)))
         return result
 
     columns: list[Heading] = [
@@ -232,7 +231,7 @@ def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         if not isinstance(resolved, Table):
             return []
         may_see_column = scan.visibility.index_column_filter(resolved.database, resolved.name)
-        parts = statistics_rows(resolved, TableSizes(scan.services), lambda name: is_temporary or may_see_column(name))
+        parts = statistics_rows(resolved, scan.services, lambda name: is_temporary or may_see_column(name))
         return [(resolved.name, *part) for part in parts]
 
     columns: list[Heading] = [

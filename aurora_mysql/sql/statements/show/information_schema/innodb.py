@@ -17,7 +17,12 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     text,
     to_datetime,
 )
-from aurora_mysql.sql.statements.show.table_sizes import PAGE_BYTES, TableSizes, refresh_statistics
+from aurora_mysql.sql.statements.show.table_sizes import (
+    count_pages,
+    estimate_cardinality,
+    estimate_rows,
+    refresh_statistics,
+)
 
 #: N_COLS counts InnoDB's row id, transaction id and undo pointer.
 _SYSTEM_COLUMNS = 3
@@ -98,9 +103,9 @@ def _foreign_key_columns(scan: Scan) -> list[Row]:
 
 @INFORMATION_SCHEMA.table("innodb_tablestats")
 def _tablestats(scan: Scan) -> list[Row]:
-    sizes, counters = TableSizes(scan.services), scan.services.engine.auto_increment
+    counters = scan.services.engine.auto_increment
     return [
-        (t.id, _name(t), "Initialized", sizes.estimate_rows(t), sizes.estimate_size(t)[2] // PAGE_BYTES, 0, 0,
+        (t.id, _name(t), "Initialized", estimate_rows(scan.services, t), count_pages(scan.services, t), 0, 0,
          0 if t.auto_increment_column is None else min(counters.peek(t), 2**63 - 1), 0)
         for t in scan.list_tables()
     ]  # fmt: skip
@@ -117,9 +122,8 @@ def _last_update(table: Table, scan: Scan) -> dt.datetime:
     ("sum_of_other_index_sizes", UBIGINT),
 ])  # fmt: skip
 def _table_stats(scan: Scan) -> list[Row]:
-    sizes = TableSizes(scan.services)
     return [
-        (t.database, t.name, _last_update(t, scan), sizes.estimate_rows(t), sizes.estimate_size(t)[2] // PAGE_BYTES, 0)
+        (t.database, t.name, _last_update(t, scan), estimate_rows(scan.services, t), count_pages(scan.services, t), 0)
         for t in scan.list_tables()
     ]
 
@@ -129,15 +133,14 @@ def _table_stats(scan: Scan) -> list[Row]:
     ("sample_size", UBIGINT), ("stat_description", text(1024)),
 ], refreshes={"stat_value": refresh_statistics})  # fmt: skip
 def _index_stats(scan: Scan) -> list[Row]:
-    sizes = TableSizes(scan.services)
     rows: list[Row] = []
     for _, table, index in _indexes(scan):
         if index.kind != "BTREE":
             continue
         start = (table.database, table.name, index.name, _last_update(table, scan))
         for length in range(1, len(index.parts) + 1):
-            cardinality = sizes.estimate_cardinality(table, index, length)
+            cardinality = estimate_cardinality(scan.services, table, index, length)
             rows.append((*start, f"n_diff_pfx{length:02d}", cardinality, None, ",".join(index.columns[:length])))
-        pages = sizes.estimate_size(table)[2] // PAGE_BYTES if index is table.key_index else 0
+        pages = count_pages(scan.services, table) if index is table.key_index else 0
         rows += [(*start, name, pages, None, "Estimated pages") for name in ("n_leaf_pages", "size")]
     return rows

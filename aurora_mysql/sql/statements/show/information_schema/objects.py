@@ -37,7 +37,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     text,
     to_datetime,
 )
-from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_statistics
+from aurora_mysql.sql.statements.show.table_sizes import estimate_cardinality, estimate_size, refresh_statistics
 from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 from aurora_mysql.util.memoize import attribute_cache
 
@@ -62,10 +62,10 @@ def _schemata(scan: Scan) -> list[Row]:
     return rows
 
 
-def build_table_status(table: Table, sizes: TableSizes, services: InstanceServices) -> Row:
+def build_table_status(table: Table, services: InstanceServices) -> Row:
     """Return the columns ENGINE to TABLE_COMMENT of TABLES, which SHOW TABLE STATUS also has."""
     counter = services.engine.auto_increment.peek(table) if table.auto_increment_column is not None else None
-    return table.engine, 10, "Dynamic", *sizes.estimate_size(table), 0, 0, 0, counter, *_describe_options(table)
+    return table.engine, 10, "Dynamic", *estimate_size(services, table), 0, 0, 0, counter, *_describe_options(table)
 
 
 @attribute_cache
@@ -83,10 +83,9 @@ def _describe_options(table: Table) -> Row:
     ("CREATE_OPTIONS", text(256)), ("TABLE_COMMENT", text(2048)),
 ], is_filtered=True)  # fmt: skip
 def _tables(scan: Scan) -> list[Row]:
-    sizes = TableSizes(scan.services)
     rows: list[Row] = []
     for table in scan.list_tables():
-        rows.append(("def", table.database, table.name, "BASE TABLE", *build_table_status(table, sizes, scan.services)))
+        rows.append(("def", table.database, table.name, "BASE TABLE", *build_table_status(table, scan.services)))
     rows += [("def", view.database, view.name, "VIEW", *[None] * 16, "VIEW") for view in scan.list_views()]
     for database in filter(scan.includes_database, scan.services.system_tables.by_database):
         kind = "SYSTEM VIEW" if database == "information_schema" else "BASE TABLE"
@@ -125,11 +124,10 @@ def _partitions(scan: Scan) -> list[Row]:
 
     Row counts are estimates that assume an even distribution across partitions.
     """
-    sizes = TableSizes(scan.services)
     result: list[Row] = []
     for table in scan.list_tables():
         parts = _describe_partitions(table.partitioning)
-        rows, width, size = sizes.estimate_size(table)
+        rows, width, size = estimate_size(scan.services, table)
         for details, comment in parts:
             result.append(
                 ("def", table.database, table.name, *details, rows // len(parts), width, size // len(parts), 0, 0, 0,
@@ -228,7 +226,7 @@ def _system_table_columns(tables: SystemTables, database: str) -> dict[str, list
 _BOUNDING_BOX_BYTES = 32
 
 
-def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[str], bool]) -> Iterator[Row]:
+def statistics_rows(table: Table, services: InstanceServices, may_see_column: Callable[[str], bool]) -> Iterator[Row]:
     """Yield NON_UNIQUE and the columns INDEX_NAME to EXPRESSION of STATISTICS for each visible key part."""
     for index in table.indexes:
         state = "disabled" if has_disabled_keys(table) and not index.declared_unique else ""
@@ -241,7 +239,7 @@ def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[s
             length = _BOUNDING_BOX_BYTES if index.kind == "SPATIAL" else part.length
             yield (
                 0 if index.declared_unique else 1, index.name, number, None if functional else part.column, order,
-                sizes.estimate_cardinality(table, index, number), length, None,
+                estimate_cardinality(services, table, index, number), length, None,
                 "YES" if column is not None and column.nullable else "", index.shown_kind, state, index.comment,
                 "YES" if index.visible else "NO",
                 escape_expression(key_expression_text(column)) if functional and column is not None else None,
@@ -255,10 +253,9 @@ def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[s
 ], is_filtered=True, refreshes={"cardinality": refresh_statistics})  # fmt: skip
 def _statistics(scan: Scan) -> list[Row]:
     rows: list[Row] = []
-    sizes = TableSizes(scan.services)
     for table in scan.list_tables():
         may_see_column = scan.visibility.index_column_filter(table.database, table.name)
-        for non_unique, *rest in statistics_rows(table, sizes, may_see_column):
+        for non_unique, *rest in statistics_rows(table, scan.services, may_see_column):
             rows.append(("def", table.database, table.name, non_unique, table.database, *rest))
     return rows
 
