@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -75,21 +76,19 @@ class Runner:
         known = request.known
         if known is not None and ctx.statement.running is not None:
             ctx.statement.running.shape = known.shape
-        if request.hints:
-            with applying_hints(request.hints, self._services.variables, ctx):
-                return await self.run(ctx, replace(request, hints=None))
-        if known is not None and known.found is not None:
+        with applying_hints(request.hints, self._services.variables, ctx) if request.hints else nullcontext():
+            if known is not None and known.found is not None:
+                return await self._run_plan(ctx, request)
+            statement = known.statement if known is not None and not request.params else request.read_statement()
+            assert statement is not None
+            if request.tx is not None:
+                if statement.type in verbs.KEYWORDS:
+                    raise mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
+            elif verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
+                return await self._control_transaction(ctx, statement, request.text)
+            elif _is_dynamic_sql(statement):
+                return await self._run_dynamic_sql(ctx, statement)
             return await self._run_plan(ctx, request)
-        statement = known.statement if known is not None and not request.params else request.read_statement()
-        assert statement is not None
-        if request.tx is not None:
-            if statement.type in verbs.KEYWORDS:
-                raise mysql_error(ER.COMMIT_NOT_ALLOWED_IN_SF_OR_TRG)
-        elif verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
-            return await self._control_transaction(ctx, statement, request.text)
-        elif _is_dynamic_sql(statement):
-            return await self._run_dynamic_sql(ctx, statement)
-        return await self._run_plan(ctx, request)
 
     async def run_inner(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
         """Run a statement within another one, which does the bookkeeping. Raises MySQLError."""
