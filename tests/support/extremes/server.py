@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.core.programs.instructions import Instruction
 from aurora_mysql.sql.lower.rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.program import RowProgram
 from tests.support.local_server import run_local_server
 from tests.support.native_server import count_native
 from tests.support.process_cost import precise_cpu_s
@@ -46,13 +46,15 @@ class Usage:
 
 def _serve(path: Path, pipe: Connection, stall_s: Any) -> None:
     logging.basicConfig(filename=path / "log", level=logging.ERROR)
-    opcodes, emit = set(), Assembler.emit
+    opcodes = set()
+    finish = Assembler.finish
 
-    def record(self: Assembler, instruction: Instruction) -> None:
-        match instruction:
-            case {"Call": (_, opcode, *_)}:
-                opcodes.add(f"{opcode.family}.{opcode.name}")
-        emit(self, instruction)
+    def record(self: Assembler, *arguments: Any, **named: Any) -> RowProgram:
+        for instruction in self._prologue + self._body:
+            match instruction:
+                case {"Call": (_, opcode, *_)}:
+                    opcodes.add(f"{opcode.family}.{opcode.name}")
+        return finish(self, *arguments, **named)
 
     async def measure_stalls() -> None:
         while True:
@@ -61,7 +63,7 @@ def _serve(path: Path, pipe: Connection, stall_s: Any) -> None:
             stall_s.value = max(stall_s.value, time.process_time() - start_s)
 
     with pytest.MonkeyPatch.context() as patch, run_local_server(path) as server:
-        patch.setattr(Assembler, "emit", record)
+        patch.setattr(Assembler, "finish", record)
         measuring = asyncio.run_coroutine_threadsafe(measure_stalls(), server.loop)
         pipe.send(server.port)
         while pipe.recv():

@@ -16,7 +16,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
-from aurora_mysql.sql.statements.dispatch import statements as dispatch
+from aurora_mysql.sql.statements.select import planner
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.shared_engine import with_shared_session
 
@@ -321,7 +321,7 @@ def test_long_statement_is_parsed_off_the_event_loop(tmp_path: Path, monkeypatch
     # The rows are not uniform, so the parser has to read all of them.
     rows = ", ".join(f"({i}, 'x')" if i % 2 else f"({i}, CONCAT('x', {i}))" for i in range(2000))
     threads: list[int] = []
-    parse = dispatch.parse_fingerprint
+    parse = planner.parse_fingerprint
 
     def seen(shape: Any, text: str) -> Any:
         if len(text) > 10_000:
@@ -332,7 +332,7 @@ def test_long_statement_is_parsed_off_the_event_loop(tmp_path: Path, monkeypatch
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
         executor = Executor(session.services)
         await answer(executor, session, "CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(10))")
-        monkeypatch.setattr(dispatch, "parse_fingerprint", seen)
+        monkeypatch.setattr(planner, "parse_fingerprint", seen)
         result = await answer(executor, session, f"INSERT INTO t VALUES {rows}")
         assert isinstance(result, Ok) and result.affected_rows == 2000
         assert await answer(executor, session, "SELECT COUNT(*), MAX(a) FROM t") == [(2000, "x998")]
