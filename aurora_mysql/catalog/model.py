@@ -16,7 +16,7 @@ from typing import Any
 from aurora_mysql.catalog.accounts import Grant, User
 from aurora_mysql.catalog.engine_versions import ENGINE_VERSIONS, MYSQL_80, EngineVersion
 from aurora_mysql.catalog.partitions import Partitioning
-from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTrigger
+from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTable, PostgresqlTrigger
 from aurora_mysql.catalog.stored_programs import Event, Routine, Trigger
 
 #: The value of a system variable. Each variable has the type of its default.
@@ -168,6 +168,8 @@ class ForeignKey:
     on_update: str = "NO ACTION"
     #: When PostgreSQL's clients have a deferrable key checked by default: IMMEDIATE or DEFERRED. Otherwise ''.
     deferral: str = ""
+    #: False for PostgreSQL's NOT VALID: the rows that the table had when it got the key were not checked.
+    is_validated: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,6 +217,7 @@ class Table:
     #: The indexes that only PostgreSQL's catalogs show. They have no parts.
     postgresql_indexes: tuple[Index, ...] = ()
     postgresql_triggers: tuple[PostgresqlTrigger, ...] = ()
+    postgresql: PostgresqlTable = field(default=PostgresqlTable())
 
     def __getstate__(self) -> dict[str, object]:
         """Leave out the cached attributes, some of which can't be pickled."""
@@ -308,6 +311,12 @@ class Table:
     @cached_property
     def auto_increment_column(self) -> Column | None:
         return next((c for c in self.columns if c.auto_increment), None)
+
+    @cached_property
+    def has_postgresql_rules(self) -> bool:
+        """True if only the PostgreSQL endpoint can check or compute the table's rows."""
+        declared = (column.postgresql for column in self.columns)
+        return bool(self.postgresql.checks) or any(one and (one.generated or one.key) for one in declared)
 
     @cached_property
     def has_sequence(self) -> bool:

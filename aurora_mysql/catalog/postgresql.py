@@ -17,6 +17,39 @@ def is_temporary_name(name: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
+class PostgresqlKey:
+    """A hidden column has the digest of these expressions of a unique index, for the rows that meet `predicate`."""
+
+    expressions: tuple[str, ...]
+    predicate: str = ""
+    has_distinct_nulls: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class PostgresqlCheck:
+    """The endpoint evaluates this CHECK constraint. Unless it `is_validated`, older rows may violate it."""
+
+    name: str
+    expression: str
+    is_validated: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class PostgresqlTable:
+    """A table has these properties beyond its MySQL definition.
+
+    Attributes:
+        query: that of a materialized view, which has no rows to read until it `is_populated`.
+        has_row_security: only the accounts that may alter the table can use its rows.
+    """
+
+    checks: tuple[PostgresqlCheck, ...] = ()
+    query: str = ""
+    is_populated: bool = True
+    has_row_security: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class PostgresqlColumn:
     """What a column's MySQL definition can't express. An empty text means that it can.
 
@@ -25,6 +58,7 @@ class PostgresqlColumn:
         default: the expression of a default that the endpoint computes.
         has_sequence: the AUTO_INCREMENT counter is a sequence, which the ids that PostgreSQL clients store don't move.
         needs_value: the type is a domain that rejects NULL or has a default.
+        generated: the expression of a generated column that the endpoint computes.
     """
 
     type_name: str = ""
@@ -32,16 +66,19 @@ class PostgresqlColumn:
     default: str = ""
     has_sequence: bool = False
     needs_value: bool = False
+    generated: str = ""
+    key: PostgresqlKey | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class PostgresqlTrigger:
-    """A row trigger. `events` are the clauses between OR, and `action` begins with FOR EACH ROW."""
+    """A trigger. `events` are the clauses between OR, and `action` is the text after the table's name."""
 
     name: str
     timing: str
     events: tuple[str, ...]
     action: str
+    is_enabled: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +110,7 @@ class SequenceState:
 
 @dataclass(frozen=True, slots=True)
 class PostgresqlObject:
-    """A schema, extension, type, domain, sequence, function or view.
+    """A schema, extension, type, domain, sequence, function, procedure, cast or view.
 
     Attributes:
         kind: the keyword with which DROP names it.
@@ -81,6 +118,7 @@ class PostgresqlObject:
         id: taken from the table ids. It orders the objects, and gives a type the same oid on every instance.
         statements: they create the object. All but the first may need the tables.
         labels: those of an enum.
+        definer: the user and host of the account whose privileges a routine with SECURITY DEFINER has.
     """
 
     database: str
@@ -92,6 +130,7 @@ class PostgresqlObject:
     statements: tuple[str, ...]
     labels: tuple[str, ...] = ()
     sequence: SequenceState | None = None
+    definer: tuple[str, str] | None = None
 
     @property
     def key(self) -> tuple[str, str, str]:

@@ -37,7 +37,9 @@ def _list_texts(definition: Definition) -> Iterator[str]:
     yield definition.name.rpartition(".")[0]  # its schema
     for column in definition.columns:
         if column.postgresql is not None:
-            yield from (column.postgresql.type_name, column.postgresql.default)
+            yield from (column.postgresql.type_name, column.postgresql.default, column.postgresql.generated)
+    yield definition.postgresql.query
+    yield from (check.expression for check in definition.postgresql.checks)
     yield from (index.postgresql for index in (*definition.indexes, *definition.postgresql_indexes))
     yield from (trigger.action for trigger in definition.postgresql_triggers)
 

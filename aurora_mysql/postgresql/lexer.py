@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import string
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 MAX_NAME_BYTES = 63
@@ -18,10 +18,10 @@ _TOKEN = re.compile(
         |(?P<tag>\$(?:[{_LETTER}][{_LETTER}0-9]*+)?\$).*?(?:(?P=tag)|\Z))
     | (?P<quoted>(?:[uU]&)?"(?>(?:[^"]++|"")*)"?)
     | (?P<word>[{_LETTER}][{_LETTER}0-9$]*+)
-    | (?P<number>(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d++)?\w*+)
+    | (?P<number>(?:\d++(?:\.(?!\.))?\d*+|\.\d++)(?:[eE][-+]?\d++)?\w*+)
     | (?P<parameter>\$\d++)
     | (?P<comment>/\*)
-    | (?P<symbol>.))""",
+    | (?P<symbol>\.\.|.))""",
     re.VERBOSE | re.DOTALL | re.ASCII,
 )
 _COMMENT_DELIMITER = re.compile(r"/\*|\*/")
@@ -29,7 +29,7 @@ _ASCII_LOWER = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 
 class Token(NamedTuple):
-    """A token. `kind` is word, quoted, string, number, parameter or symbol; a symbol has one character."""
+    """A token. `kind` is word, quoted, string, number, parameter or symbol; only the symbol .. has two characters."""
 
     kind: str
     text: str
@@ -77,15 +77,37 @@ def read_keyword(sql: str) -> str:
 def split_statements(sql: str) -> list[tuple[int, str]]:
     """Return the offset and text of each statement that is not empty."""
     statements, start, depth, is_empty = [], 0, 0, True
+    previous = ""
+    # The body of a function in SQL has semicolons between BEGIN ATOMIC and END.
+    open_blocks = 0
     for token in tokenize(sql):
-        if token.text == ";" and not depth:
+        word = token.keyword
+        if word == ";" and not depth and not open_blocks:
             if not is_empty:
                 statements.append((start, sql[start : token.end]))
             start, is_empty = token.end, True
         else:
             is_empty = False
-            depth += (token.text == "(") - (token.text == ")")
+            depth += (word == "(") - (word == ")")
+            if word == "ATOMIC" and previous == "BEGIN":
+                open_blocks += 1
+            elif open_blocks and previous not in (".", "AS"):
+                open_blocks += (word == "CASE") - (word == "END")
+        previous = word
     return statements if is_empty else [*statements, (start, sql[start:])]
+
+
+def split_tokens(tokens: Sequence[Token], separator: str) -> list[list[Token]]:
+    """Split at each `separator` that is outside parentheses and brackets."""
+    parts: list[list[Token]] = [[]]
+    depth = 0
+    for token in tokens:
+        depth += (token.text in ("(", "[")) - (token.text in (")", "]"))
+        if token.keyword == separator and not depth:
+            parts.append([])
+        else:
+            parts[-1].append(token)
+    return parts
 
 
 def quote_name(name: str) -> str:

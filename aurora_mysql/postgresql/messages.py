@@ -130,15 +130,15 @@ def encode_query(sql: str) -> bytes:
     return encode(b"Q", encode_string(sql))
 
 
-def encode_parse(sql: str, types: Sequence[int] = ()) -> bytes:
-    return encode(b"P", b"\0" + encode_string(sql) + encode_ints(types, 4))
+def encode_parse(sql: str, types: Sequence[int] = (), name: str = "") -> bytes:
+    return encode(b"P", encode_string(name) + encode_string(sql) + encode_ints(types, 4))
 
 
 def encode_bind(
-    values: Sequence[bytes | None], formats: Sequence[int] = (), result_formats: Sequence[int] = (), portal: str = ""
+    values: Sequence[bytes | None], formats: Sequence[int] = (), result_formats: Sequence[int] = (), portal: str = "", statement: str = ""
 ) -> bytes:
     parameters = encode_ints(formats, 2) + _encode_values(values)
-    return encode(b"B", encode_string(portal) + b"\0" + parameters + encode_ints(result_formats, 2))
+    return encode(b"B", encode_string(portal) + encode_string(statement) + parameters + encode_ints(result_formats, 2))
 
 
 def encode_execute(portal: str = "", max_rows: int = 0) -> bytes:

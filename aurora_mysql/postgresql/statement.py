@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractAsyncContextManager
+from aurora_mysql.redo.record import Row
 import datetime as dt
-from collections.abc import AsyncIterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple, Protocol, runtime_checkable
 
@@ -33,6 +35,7 @@ class Statement:
         tree: the QUERY node, or None for a utility statement, of which only the syntax has been checked.
         fields: the result columns, or None if the statement returns no rows.
         view_text: the queries of its views, which have taken their places in `tree`.
+        type_names: those of the result columns, once a function has needed them.
         schema: the cache replaces it with a later one in which the statement's relations are the same.
     """
 
@@ -43,6 +46,7 @@ class Statement:
     fields: tuple[Field, ...] | None
     schema: MirrorSchema
     view_text: str = ""
+    type_names: Sequence[str] | None = None
 
     @cached_property
     def source(self) -> bytes:
@@ -107,6 +111,29 @@ class Mirrors(Protocol):
     async def follow_draft(self) -> None:
         """Switch the session's `mirror` and `database` to those that show its catalog."""
 
+    def enter_code(
+        self, settings: Mapping[str, str | None] | None, definer: tuple[str, str] | None = None
+    ) -> AbstractAsyncContextManager[None]:
+        """Return a context for the statements of code: with another connection, and the account `definer` if given.
+
+        `settings` are those of the code, or None for the current ones.
+        """
+
+
+@dataclass(slots=True)
+class WriteContext:
+    """The enclosing statements ask this of a write. The statements of a function begin with an empty context.
+
+    Attributes:
+        transition_tables: the query and the JSON parameter of each, for the statements of the running trigger.
+        postponed: if set, a write adds its AFTER triggers here, because they fire at the end of the whole statement.
+        changes: the old and new rows that writes have stored, for the ids of the tables in this mapping.
+    """
+
+    transition_tables: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    postponed: list[Callable[[], Awaitable[None]]] | None = None
+    changes: Mapping[int, list[tuple[Row, Row]]] = field(default_factory=dict)
+
 
 class Session(Protocol):
     """The part of a session that planners and plans use."""
@@ -115,6 +142,7 @@ class Session(Protocol):
     ctx: SessionContext
     client: Client
     sequences: SessionSequences
+    write_context: WriteContext
 
     @property
     def mirror(self) -> MirrorConnection: ...
@@ -145,6 +173,9 @@ class Session(Protocol):
         """The values of TimeZone, DateStyle, IntervalStyle and search_path, among others."""
 
     async def analyse(self, sql: str, param_types: Sequence[int] = ()) -> Statement: ...
+
+    async def plan(self, statement: Statement) -> Plan:
+        """Return a plan that no other session shares."""
 
     async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
         """Plan and run a statement as a part of the current one."""

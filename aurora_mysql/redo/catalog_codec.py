@@ -49,6 +49,9 @@ _CLASSES: tuple[type, ...] = (
     postgresql.PostgresqlTrigger,
     postgresql.SequenceState,
     postgresql.PostgresqlObject,
+    postgresql.PostgresqlKey,
+    postgresql.PostgresqlCheck,
+    postgresql.PostgresqlTable,
 )
 _NUMBER = {cls: i + 1 for i, cls in enumerate(_CLASSES)}
 _BY_NUMBER = {i + 1: cls for i, cls in enumerate(_CLASSES)}

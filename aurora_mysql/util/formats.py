@@ -39,6 +39,8 @@ class Format(StrEnum):
     TAGGED_GTIDS = "tagged_gtids", "0.6.0"
     #: DuckDB files whose large tables lack the changes in their delta tables.
     STORED_DELTAS = "stored_deltas", "0.6.0"
+    #: The PostgreSQL definitions that `postgresql/ddl/formats.py` lists.
+    POSTGRESQL_DEFINITIONS = "postgresql_definitions", "0.6.0"
 
 
 #: The names of the formats that this process can read.

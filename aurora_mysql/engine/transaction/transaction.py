@@ -210,9 +210,14 @@ class Transaction:
         await self.go_back_to(mark)
         self.handle.keep_savepoints(position + 1)
 
-    async def unlock_rows_since(self, name: str) -> None:
-        """Release the row locks that were taken after a savepoint, to which the transaction has rolled back."""
-        locks, (_, mark) = self.engine.locks, self._find_savepoint(name)[1]
+    def get_savepoint_mark(self, name: str) -> Mark:
+        """Return the position of a savepoint. Raises 1305."""
+        return self._find_savepoint(name)[1]
+
+    async def unlock_rows_since(self, position: Mark) -> None:
+        """Release the row locks that were taken after a position to which the transaction has rolled back."""
+        locks = self.engine.locks
+        mark = position[1]
 
         def release() -> Iterator[None]:
             for number, entry in enumerate(list_held(locks, self.id, mark), 1):

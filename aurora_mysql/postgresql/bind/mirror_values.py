@@ -8,7 +8,7 @@ from typing import Any
 from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, make_codec
 from aurora_mysql.postgresql.mirror.connection import Parameters
-from aurora_mysql.postgresql.query.evaluator import Evaluator, TextRows
+from aurora_mysql.postgresql.query.evaluator import Evaluator, TextRows, make_input
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.translate.expressions import has_effects
 from aurora_mysql.postgresql.tree import Node, get_type, walk
@@ -72,11 +72,6 @@ class MirrorValues:
         """Return the evaluator's input, or None if a value is not valid in PostgreSQL."""
         texts = [text for row in rows if (text := self._codec.format(row)) is not None]
         return texts if len(texts) == len(rows) else None
-
-
-def make_input(number: int, type_oid: int) -> Node:
-    """Return the node for one of an evaluator's inputs, counted from 1."""
-    return {"node": "VAR", "varno": 1, "varattno": number, "varlevelsup": 0, "vartype": type_oid}
 
 
 def ask_mirror(scope: RowScope, node: Node) -> Bound:

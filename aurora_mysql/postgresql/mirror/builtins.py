@@ -22,25 +22,31 @@ SELECT (SELECT json_agg(json_build_array(
             typarray::int8, typcollation <> 0,
             coalesce((SELECT base FROM bases WHERE oid = t.oid AND base NOT IN (SELECT oid FROM bases)), oid)::int8,
             CASE typtype WHEN 'e'
-                THEN ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder) END))
+                THEN ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder) END,
+            CASE typtype WHEN 'c' THEN ARRAY(
+                SELECT attname FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 ORDER BY attnum) END))
         FROM pg_catalog.pg_type t WHERE {types}),
-       (SELECT json_agg(json_build_array(oid::int8, {prefix}, proname, provolatile = 'v'))
+       (SELECT json_agg(json_build_array(oid::int8, {prefix}, proname, provolatile = 'v',
+            provolatile <> 'i' AND pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (12, 13)))
         FROM pg_catalog.pg_proc, LATERAL (SELECT pronamespace) n (schema) WHERE {others}),
        (SELECT json_agg(json_build_array(oid::int8, {prefix} || oprname))
         FROM pg_catalog.pg_operator, LATERAL (SELECT oprnamespace) n (schema) WHERE {others})
 """
 _BUILTIN_QUERY = _QUERY.format(types="oid < 16384", prefix="''", others="schema = 'pg_catalog'::regnamespace")
 _USER_QUERY = _QUERY.format(
-    types="mirror_is_user_schema(typnamespace) AND typrelid = 0",
+    types="""oid >= 16384 AND mirror_is_user_schema(typnamespace) AND NOT EXISTS (
+        SELECT FROM pg_class c WHERE c.oid = (SELECT typrelid FROM pg_type WHERE oid IN (t.oid, t.typelem) AND typrelid <> 0)
+            AND relkind <> 'c')""",
     prefix="schema::regnamespace || '.'",
-    others="mirror_is_user_schema(schema)",
+    others="oid >= 16384 AND mirror_is_user_schema(schema)",
 )
 
 
 class Type(NamedTuple):
     """A type. A cast to `sql` implies no modifier; `name` is for messages. `element_oid` is 0 except for arrays.
 
-    `base_oid` is the type's own id unless it is a domain, and `labels` is None unless it is an enum.
+    `base_oid` is the type's own id unless it is a domain, `labels` is None unless it is an enum, and `fields` is None
+    unless it is a composite type.
     """
 
     sql: str
@@ -50,6 +56,7 @@ class Type(NamedTuple):
     is_collatable: bool
     base_oid: int
     labels: Sequence[str] | None
+    fields: Sequence[str] | None
 
 
 class Function(NamedTuple):
@@ -58,6 +65,7 @@ class Function(NamedTuple):
     name: str
     sql: str
     is_volatile: bool
+    may_use_tables: bool
 
 
 class Builtins(NamedTuple):
@@ -67,7 +75,7 @@ class Builtins(NamedTuple):
 
     def get_type(self, oid: int) -> Type:
         if oid not in self.types:
-            raise unsupported("a value with the row type of a table", "List the columns that you need.")
+            raise unsupported("a value with the row type of a system catalog", "List the columns that you need.")
         return self.types[oid]
 
     def get_function(self, oid: int) -> Function:
@@ -93,7 +101,15 @@ async def load_builtins(mirror: MirrorConnection, added: Builtins | None) -> Bui
 
 async def load_user_objects(mirror: MirrorConnection) -> Builtins:
     """Return the objects of a database that its users and their extensions have defined."""
-    return _decode((await mirror.query(_USER_QUERY)).decode_rows()[0])
+    return _decode((await mirror.query_prepared(_USER_QUERY, ())).decode_rows()[0])
+
+
+def describe_row_type(name: str, oid: int, array_oid: int, fields: Sequence[str]) -> dict[int, Type]:
+    """Return the type of a relation's rows, and its array type. `name` is qualified and quoted."""
+    return {
+        oid: Type(name, name, 0, array_oid, False, oid, None, fields),
+        array_oid: Type(f"{name}[]", f"{name}[]", oid, 0, False, array_oid, None, None),
+    }
 
 
 def _decode(row: list[str | None]) -> Builtins:
@@ -101,8 +117,8 @@ def _decode(row: list[str | None]) -> Builtins:
     return Builtins(
         {oid: Type(*fields) for oid, *fields in types},
         {
-            oid: Function(prefix + name, (prefix or "pg_catalog.") + quote_name(name), is_volatile)
-            for oid, prefix, name, is_volatile in functions
+            oid: Function(prefix + name, (prefix or "pg_catalog.") + quote_name(name), *flags)
+            for oid, prefix, name, *flags in functions
         },
         dict(operators),
     )

@@ -1,23 +1,30 @@
 -- The part of the template that replaces the functions whose effects belong to the engine. See callbacks.py.
 
 -- Sends a request to the session as a notice, and polls a file for the reply. Unlike a pipe, that can be cancelled.
+-- The two settings are rolled back with a block that has failed, which tells the session what it must undo.
 CREATE FUNCTION mirror_call(VARIADIC request text[]) RETURNS text SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 LANGUAGE plpgsql AS $$
 DECLARE
     token text := gen_random_uuid();
     path text := current_setting('unix_socket_directories') || '/reply.' || pg_backend_pid();
-    reply text;
     attempt int := 0;
+    reply text;
+    head jsonb;
 BEGIN
-    RAISE INFO USING ERRCODE = 'AM001', MESSAGE = to_json(token || request);
-    LOOP
-        reply := rtrim(pg_read_file(path, 0, 4096, true));
-        EXIT WHEN reply LIKE '["' || token || '"%"' || token || '"]';
+    RAISE INFO USING ERRCODE = 'AM001', MESSAGE = to_json(
+        ARRAY[token, current_setting('endpoint.step', true), current_setting('endpoint.is_new_block', true)] || request);
+    WHILE pg_read_file(path, 0, length(token), true) IS DISTINCT FROM token LOOP
         attempt := attempt + 1;
-        IF attempt > 10 THEN PERFORM pg_sleep(least(attempt / 10000.0, 0.02)); END IF;
+        IF attempt > 10 THEN PERFORM pg_sleep(least(attempt / 20000.0, 0.02)); END IF;
     END LOOP;
-    IF reply::json->>1 IS NOT NULL THEN RAISE USING ERRCODE = reply::json->>1, MESSAGE = reply::json->>2; END IF;
-    RETURN reply::json->>2;
+    reply := substr(pg_read_file(path), length(token) + 1);
+    head := split_part(reply, E'\n', 1);
+    IF head ? 'C' THEN
+        RAISE USING ERRCODE = head->>'C', MESSAGE = head->>'M', DETAIL = head->>'D', HINT = head->>'H',
+            SCHEMA = head->>'s', TABLE = head->>'t', COLUMN = head->>'c', DATATYPE = head->>'d', CONSTRAINT = head->>'n';
+    END IF;
+    path := mirror_set_config('endpoint.step', head->>'step', true) || mirror_set_config('endpoint.is_new_block', '', true);
+    RETURN substr(reply, strpos(reply, E'\n') + 1);
 END $$;
 
 DO $$

@@ -3,30 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import re
 import select
 import socket
 import struct
 import threading
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Generator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.lexer import split_statements
 from aurora_mysql.postgresql.messages import HEADER, Field, Reader
-from aurora_mysql.postgresql.mirror.callbacks import REQUEST_SQLSTATE, Handler, ReplyFile, refuse_call
-from aurora_mysql.postgresql.mirror.code_trace import (
-    Action,
-    CodeTrace,
-    check_notification,
-    find_payload_literal,
-    find_sql_function,
-    list_running_statements,
-)
+from aurora_mysql.postgresql.mirror.callbacks import REQUEST_SQLSTATE, Caller, CodeRun, ReplyFile
 
 log = logging.getLogger(__name__)
 
@@ -40,11 +33,8 @@ _LOCK_RETRY_S = 0.001
 _MAX_UNANSWERED = 32
 _MAX_CANCELLERS = 8
 _SAVEPOINT = messages.encode_query("SAVEPOINT request")
-_REFUSE_TABLES = messages.encode_query("SELECT pg_catalog.mirror_refuse_tables()")
 _RELEASE = messages.encode_query("RELEASE request")
 _UNDO = messages.encode_query("ROLLBACK TO request; RELEASE request")
-#: A trace shows a plan only when it is made, so code that was refused must be planned again.
-_DISCARD_PLANS = messages.encode_query("DISCARD PLANS")
 _PRINT_TREES = messages.encode_query(
     "SAVEPOINT request; SET LOCAL debug_pretty_print = off; SET LOCAL debug_print_parse = on;"
     "SET LOCAL client_min_messages = log"
@@ -63,8 +53,6 @@ class Response:
     fields: tuple[Field, ...] | None = None
     tag: str = ""
     error: PgError | None = None
-    #: What the code that the request ran has done with channels.
-    actions: list[Action] = field(default_factory=list)
 
     def decode_values(self) -> list[list[bytes | None]]:
         return [Reader(row[HEADER.size :]).read_values() for row in self.data_rows]
@@ -73,8 +61,8 @@ class Response:
         return [[None if value is None else value.decode() for value in row] for row in self.decode_values()]
 
 
-#: An exchange yields the socket that it has to wait for, or a request of the mirror that must be answered.
-_Exchange = Generator[socket.socket | str, None, Response]
+#: An exchange yields the socket that it has to wait for, or work that the event loop must do for the session.
+_Exchange = Generator[socket.socket | Callable[[], Awaitable[None]], None, Response]
 
 
 class MirrorConnection:
@@ -96,14 +84,19 @@ class MirrorConnection:
         #: The connections of cancel requests. The mirror closes each one after it has signalled the backend.
         self._cancellers: list[socket.socket] = []
         self.is_guarded = self.in_transaction = self._may_hold_locks = False
-        #: Set while guarded requests may call users' functions, which must not use tables.
-        self.checks_functions = False
-        self.on_call: Handler = refuse_call
+        #: Set while guarded requests may call users' code, and if some of that code uses the mirror's own tables.
+        self.runs_code = self.counts_table_uses = False
+        #: The settings after the last request that may have run code.
+        self.code_settings: dict[str, str | None] = {}
+        #: Set while DuckDB waits for a request, so that the transaction can't run another statement.
+        self.is_in_scan = False
+        self.caller: Caller | None = None
         #: Returns the statements with which a guarded connection catches up with its session's transaction.
         self.write_begin: Callable[[], str] = lambda: "BEGIN"
         self._loop = asyncio.get_running_loop()
         self._replies: ReplyFile | None = None
-        self._trace: CodeTrace | None = None
+        self._code = CodeRun(None)
+        self._prepared: dict[str, str] = {}
         #: The settings that PostgreSQL reports by itself, such as TimeZone and server_version.
         self.parameters: dict[str, str] = {}
 
@@ -119,6 +112,10 @@ class MirrorConnection:
                 raise _describe_loss(error) from error
             raise
         return connection
+
+    @property
+    def is_closed(self) -> bool:
+        return self._socket.fileno() < 0
 
     def close(self) -> None:
         for own in (self._socket, *self._cancellers):
@@ -157,32 +154,27 @@ class MirrorConnection:
                 try:
                     awaited = next(exchange)
                 except StopIteration as done:
-                    response = _check(done.value)
-                    if response.actions:
-                        asyncio.run_coroutine_threadsafe(self.forward_actions(response), self._loop).result()
-                    return response
-                if isinstance(awaited, str):
-                    asyncio.run_coroutine_threadsafe(self._answer(awaited), self._loop).result()
+                    return _check(done.value)
+                if callable(awaited):
+                    asyncio.run_coroutine_threadsafe(self._serve(awaited), self._loop).result()
                     continue
                 poller = select.poll()
                 poller.register(awaited, select.POLLIN | (select.POLLOUT if self._has_output_for(awaited) else 0))
                 poller.poll(1000)
 
+    async def query_prepared(self, sql: str, params: Sequence[str]) -> Response:
+        """Run one of our own queries, which takes longer to plan than to run."""
+        name = self._prepared.get(sql)
+        if name is None:
+            name = f"query{len(self._prepared)}"
+            await self.request(messages.encode_parse(sql, (), name))
+            self._prepared[sql] = name
+        values = [value.encode() for value in params]
+        return await self.request(messages.encode_bind(values, (), (), "", name) + messages.encode_execute())
+
     async def request(self, request: bytes) -> Response:
         """Send messages of the extended protocol, followed by Sync."""
-        response = await self._run(self._guard(request))
-        await self.forward_actions(response)
-        return response
-
-    async def run_block(self, sql: str) -> Response:
-        """Run a DO block in the open transaction. The caller forwards the response's actions."""
-        request = encode_portal(sql, (), (), ()) + messages.encode_execute()
-        return await self._run(self._run_code(request, is_block=True))
-
-    async def forward_actions(self, response: Response) -> None:
-        """Pass the notifications of a response to this connection's session."""
-        for action in response.actions:
-            await self.on_call(action.command, (action.channel, action.payload))
+        return await self._run(self._guard(request))
 
     async def run_script(self, sql: str) -> Response:
         """Run any number of our own statements, without a savepoint."""
@@ -223,34 +215,28 @@ class MirrorConnection:
                     awaited = next(exchange)
                 except StopIteration as done:
                     return _check(done.value)
-                await (self._answer(awaited) if isinstance(awaited, str) else self._wait_for_socket(awaited))
+                await (self._serve(awaited) if callable(awaited) else self._wait_for_socket(awaited))
         except asyncio.CancelledError:
             self.close()  # the rest of the response would be taken for the next one
             raise
         finally:
             self._lock.release()
 
-    async def _answer(self, request: str) -> None:
-        path = self._path.with_name(f"reply.{int.from_bytes(self._cancel_key[:4])}")
-        self._replies = self._replies or ReplyFile(path)
+    async def _serve(self, work: Callable[[], Awaitable[None]]) -> None:
         try:
-            await self._replies.answer(request, self._call)
+            await work()
         except BaseException:
             self.close()  # the backend would wait for the reply
             raise
 
-    async def _call(self, name: str, arguments: Sequence[str | None]) -> str:
-        if self._trace is not None and name == "pg_notify" and len(arguments) == 2:
-            action = Action("NOTIFY", arguments[0] or "", arguments[1] or "")
-            check_notification(action.channel, action.payload)
-            self._trace.add(action)  # An exception handler may still undo it.
-            return ""
+    async def _answer(self, request: str, notices: Sequence[Mapping[str, str]]) -> None:
+        path = self._path.with_name(f"reply.{int.from_bytes(self._cancel_key[:4])}")
+        self._replies = self._replies or ReplyFile(path)
+        reply = await self._code.answer(request, notices)
         try:
-            return await self.on_call(name, arguments)
-        except PgError as error:
-            if self._trace is not None and error.sqlstate == "0A000":
-                self._trace.refusal = error
-            raise
+            self._replies.write(reply)
+        except OSError as error:
+            raise _describe_loss(error) from error
 
     def _has_output_for(self, awaited: socket.socket) -> bool:
         return awaited is self._socket and bool(self._output)
@@ -291,6 +277,7 @@ class MirrorConnection:
             self._cancellers.pop(0).close()
 
     def _guard(self, request: bytes, *, is_analysis: bool = False) -> _Exchange:
+        self._code = CodeRun(self.caller)
         if not self.is_guarded:
             return (yield from self._exchange(request + messages.SYNC))
         self._may_hold_locks = True
@@ -298,57 +285,42 @@ class MirrorConnection:
             self.in_transaction = True
             self._queue(messages.encode_query(self.write_begin()))
         self._queue(_PRINT_TREES if is_analysis else _SAVEPOINT)
-        runs_code = self.checks_functions and not is_analysis
-        response = yield from self._run_code(request) if runs_code else self._exchange(request + messages.SYNC)
-        if runs_code and response.error is None:
-            response.error = (yield from self._exchange(_REFUSE_TABLES)).error
+        if self.runs_code and not is_analysis:
+            response = yield from self._run_code(request)
+        else:
+            response = yield from self._exchange(request + messages.SYNC)
+        response.error = self._code.choose_error(response.error)
         if is_analysis or response.error is not None:
             yield from self._wait_for_cancels()
             self._queue(_UNDO)
-            if runs_code:
-                self._queue(_DISCARD_PLANS)
             self._send()
         else:
             self._queue(_RELEASE)
         return response
 
-    def _run_code(self, request: bytes, *, is_block: bool = False) -> _Exchange:
-        """Run a request that may call users' code. After an error, the caller's rollback turns the trace off."""
-        try:
-            (level,) = yield from self._select("pg_catalog.mirror_start_trace($1)", str(is_block))
-            if not level:
-                return (yield from self._exchange(request + messages.SYNC))
-            self._trace = trace = CodeTrace(level)
-            response = yield from self._exchange(request + messages.SYNC)
-            response.error = trace.refusal or response.error
-            if response.error is None:
-                yield from self._select("pg_catalog.mirror_stop_trace($1)", level)
-                if trace.undone_ids:
-                    ids = ",".join(map(str, trace.undone_ids))
-                    yield from self._select("pg_catalog.mirror_refuse_undone($1)", f"{{{ids}}}")
-                for action in trace.actions:
-                    response.actions.append((yield from self._add_payload(action)) if action.context else action)
-        except PgError as error:
-            if error.is_fatal:
-                raise
-            return Response(error=error)
-        finally:
-            self._trace = None
+    def _run_code(self, request: bytes) -> _Exchange:
+        """Run a request that may call users' code, and undo what its last handler has rolled back."""
+        earlier_uses = "NULL"
+        if self.counts_table_uses:
+            counted = yield from self._exchange(messages.encode_query("SELECT pg_catalog.mirror_count_uses()"))
+            if counted.error is not None:
+                return counted
+            earlier_uses = str(counted.decode_rows()[0][0])
+        response = yield from self._exchange(request + messages.SYNC)
+        if response.notices:
+            yield partial(self._code.send_notices, response.notices)
+            response.notices = []
+        if response.error is not None:
+            return response
+        sql = f"SELECT pg_catalog.mirror_finish({earlier_uses}), pg_catalog.mirror_export_settings()"
+        finished = yield from self._exchange(messages.encode_query(sql))
+        if finished.error is not None:
+            return finished
+        ((step, settings),) = finished.decode_rows()
+        self.code_settings = json.loads(str(settings))
+        if self._code.has_steps_after(step or ""):
+            yield partial(self._code.undo_to, step or "")
         return response
-
-    def _add_payload(self, action: Action) -> Generator[socket.socket | str, None, Action]:
-        statements = list_running_statements(action.context)
-        if function := find_sql_function(action.context):
-            name, index = function
-            bodies = yield from self._select("prosrc FROM pg_catalog.pg_proc WHERE proname = $1", name)
-            statements = [sql for body in bodies for _, sql in split_statements(body)[index : index + 1]]
-        (payload,) = yield from self._select(find_payload_literal(statements, action.channel))
-        return Action(action.command, action.channel, payload)
-
-    def _select(self, sql: str, *params: str) -> Generator[socket.socket | str, None, list[str]]:
-        """Return the values of a query of one column, with '' for NULL."""
-        request = encode_portal(f"SELECT {sql}", params, (), ()) + messages.encode_execute() + messages.SYNC
-        return [value or "" for (value,) in _check((yield from self._exchange(request))).decode_rows()]
 
     def _exchange(self, request: bytes) -> _Exchange:
         yield from self._wait_for_cancels()
@@ -386,10 +358,10 @@ class MirrorConnection:
             else:
                 self._handle_message(response, kind, message[HEADER.size :])
                 if kind == b"N" and response.notices[-1]["C"] == REQUEST_SQLSTATE:
-                    yield response.notices.pop()["M"]
-                elif kind == b"N" and self._trace is not None and not self._trace.read_notice(response.notices[-1]):
-                    response.notices.pop()
+                    request = response.notices.pop()["M"]
+                    notices, response.notices = response.notices, []
                     total_bytes -= size
+                    yield partial(self._answer, request, notices)
 
     def _handle_message(self, response: Response, kind: bytes, body: bytes) -> None:
         if kind == b"C":
@@ -446,7 +418,8 @@ def _build_error(fields: Mapping[str, str]) -> PgError:
     if _ROLE_SWITCH_ERROR.fullmatch(f"{fields['C']} {fields['M']}"):
         severity = {code: fields[code] for code in "SV"}
         return PgError("42501", "permission denied to switch to another role", fields=severity)
-    return PgError(fields["C"], fields["M"], fields=fields)
+    # The fields that the session's error lacks come back empty.
+    return PgError(fields["C"], fields["M"], fields={code: text for code, text in fields.items() if text})
 
 
 def _check(response: Response) -> Response:

@@ -4,20 +4,22 @@
 CREATE TABLE mirror_refused AS
 SELECT oid, proname || '()' AS name FROM pg_proc
 WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::regtype <> ALL (proargtypes)
-       AND proname !~ '^(random|setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|set_config)'
+       AND proname !~ '^(random|setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|(mirror_)?set_config)'
        AND proname !~ '^(current_query|pg_partition_|pg_sequence_last|pg_get_sequence_data|pg_jit_|plpgsql_)'
-       AND proname !~ 'collation_actual_version$' AND oid NOT IN (SELECT oid FROM mirror_callbacks))
+       AND proname !~ 'collation_actual_version$' AND oid NOT IN (SELECT oid FROM mirror_callbacks)
+       AND pronamespace <> 'pg_triggers'::regnamespace)
     OR proname ~ '_to_xml|^txid_current|^pg_current_(xact|snapshot)|^pg_(identify|describe)_object|^pg_get_object_add'
     OR proname ~ '^pg_stat_get_(backend|db|progress|wal|io|slru|bgwriter|checkpoint|archiver)|^pg_relation_filepath'
     OR proname ~ '^(makeaclitem|aclitemin|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
     OR (proname ~ '^mirror_' AND oid < 16384
-        AND proname !~ '^mirror_(current_database|current_schemas|now|to_regclass|pg_get_serial_sequence)$');
+        AND proname !~ '^mirror_(current_database|current_schemas|now|to_regclass|pg_get_(serial_sequence|functiondef)|set_config)$');
 
 -- DDL can evaluate expressions without a query tree, so privileges stop them too.
 UPDATE pg_proc SET proacl = ARRAY[makeaclitem(proowner, proowner, 'EXECUTE', false)]
 WHERE oid IN (SELECT oid FROM mirror_refused)
-    AND proname NOT IN ('mirror_try', 'mirror_refuse_tables', 'mirror_record_ddl', 'mirror_start_recording',
-        'mirror_start_trace', 'mirror_stop_trace', 'mirror_refuse_undone');
+    AND proname NOT IN (
+        'mirror_try', 'mirror_add_setting', 'mirror_run', 'mirror_query', 'mirror_enter_block', 'mirror_count_uses',
+        'mirror_finish');
 UPDATE pg_type SET typoutput = 'oidout'::regproc WHERE typname = 'regrole';
 -- Their input functions look up role names while a statement is parsed, before it can be refused.
 UPDATE pg_type SET typinput = 'shell_in'::regproc WHERE typname IN ('regrole', 'aclitem');

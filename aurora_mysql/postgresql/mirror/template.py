@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.postgresql.code.embedded_sql import OBJECT_TYPES
 import json
 from collections.abc import Mapping
 from contextlib import closing
@@ -16,29 +17,41 @@ from aurora_mysql.postgresql.tree import Node, walk
 
 TEMPLATE = "template1"
 _SCRIPT = "".join(
-    files(__package__).joinpath(f"{name}.sql").read_text() for name in ("template", "objects", "callbacks", "refusals")
+    files(__package__).joinpath(f"{name}.sql").read_text()
+    for name in ("template", "objects", "callbacks", "code", "refusals")
 )
 _REFERENCE_FIELDS = ("funcid", "relid", "resulttype", "consttype", "funcresulttype", "paramtype")
 _SUMMARY = """
 WITH objects (oid, name) AS (SELECT oid, proname FROM pg_proc UNION ALL SELECT oid, relname FROM pg_class)
 SELECT (SELECT json_object_agg(oid, name) FROM mirror_refused) AS refused, max(oid::bigint) AS last_oid,
     array_agg(oid::bigint) FILTER (WHERE name ~ '^pg_.*(relation|table|database)_size$|^pg_stat_.*(tables|live_tuples)$'
-        OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data)$') AS measuring
+        OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data)$') AS measuring,
+    array_agg(oid::bigint) FILTER (WHERE name ~ '^(mirror_)?set_config$') AS setting,
+    array_agg(name) FILTER (WHERE name ~ '^(to_reg|pg_get_|has_.*_privilege$)|_description$|^format_type$') AS describing
 FROM objects"""
 
 
 async def fetch_objects(connection: MirrorConnection, sql: str, *params: str) -> list[dict[str, Any]]:
     """Return the rows of a query as JSON objects."""
-    response = await connection.query(f"SELECT pg_catalog.to_json(result) FROM ({sql}) result", params)
+    response = await connection.query_prepared(f"SELECT pg_catalog.to_json(result) FROM ({sql}) result", params)
     return [json.loads(str(text)) for (text,) in response.decode_rows()]
 
 
 @dataclass(frozen=True)
 class Template:
-    """The object ids of the template. `measuring` are the functions and views that read the engine's figures."""
+    """The template has these objects.
+
+    Attributes:
+        measuring: the functions and views that read the engine's figures.
+        setting: the functions that change a setting.
+        session_names: the functions and types that code leaves to its session, which refuses them or, after a schema
+            change, has a newer catalog.
+    """
 
     refused: Mapping[int, str]
     measuring: frozenset[int]
+    setting: frozenset[int]
+    session_names: frozenset[str]
     last_oid: int
 
     def check_references(self, tree: Node) -> set[int]:
@@ -55,4 +68,7 @@ async def prepare_template(process: MirrorProcess) -> Template:
         await connection.run_script(_SCRIPT)
         (summary,) = await fetch_objects(connection, _SUMMARY)
     refused = {int(oid): name for oid, name in summary["refused"].items()}
-    return Template(refused, frozenset(summary["measuring"]), summary["last_oid"])
+    names = {name.removesuffix("()") for name in refused.values() if name.endswith("()")}
+    session_names = frozenset((*names, *summary["describing"], *OBJECT_TYPES))
+    measuring = frozenset(summary["measuring"])
+    return Template(refused, measuring, frozenset(summary["setting"]), session_names, summary["last_oid"])

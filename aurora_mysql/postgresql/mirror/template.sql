@@ -57,8 +57,15 @@ BEGIN
     END LOOP;
 END $$;
 
-CREATE FUNCTION mirror_locked_relations() RETURNS oid[] STABLE SECURITY DEFINER LANGUAGE sql
-RETURN ARRAY(SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND relation IS NOT NULL);
+-- Returns the relations and other objects that the transaction has locked in order to change them.
+CREATE FUNCTION mirror_locked_objects() RETURNS oid[] STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT DISTINCT coalesce(relation, objid) FROM pg_locks
+        WHERE pid = pg_backend_pid() AND locktype IN ('relation', 'object') AND mode <> 'AccessShareLock'
+            AND coalesce(relation, objid) NOT BETWEEN 2201 AND 16383 AND coalesce(relation, objid) >= 2200);
+END $$;
 
 -- Removes the database from a qualified name, because PostgreSQL would compare it with the mirror's.
 CREATE FUNCTION mirror_strip_database(name text) RETURNS text STABLE STRICT LANGUAGE plpgsql AS $$

@@ -117,6 +117,11 @@ class Evaluator:
         return [_format_query(translation, values[start : start + MAX_MIRROR_COLUMNS]) for start in starts]
 
 
+def make_input(number: int, type_oid: int) -> Node:
+    """Return the node for one of an evaluator's inputs, counted from 1."""
+    return {"node": "VAR", "varno": 1, "varattno": number, "varlevelsup": 0, "vartype": type_oid}
+
+
 def _format_query(translation: Translation, values: Sequence[Value]) -> _MirrorQuery:
     numbers: dict[int, int] = {}
 

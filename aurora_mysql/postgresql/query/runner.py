@@ -57,6 +57,9 @@ class Query:
         # An overflow must come before the first row, but one side of a union may return rows before the other starts.
         has_union = any(part.get("setOperations") for part in walk(node))
         self._precision = Precision.WIDE if has_union else Precision.NARROW
+        added = {} if statement.schema.added is None else statement.schema.added.functions
+        called = {part["funcid"] for part in walk(node) if part.get("funcid") in added} if added else ()
+        self._may_write = any(added[oid].is_volatile and added[oid].may_use_tables for oid in called)
 
     async def fetch(self, session: Session, params: Parameters, latest: bool = False) -> ClosingStream[list[Row]]:
         """Return batches of rows: the targets as text, with timestamptz in UTC, and then the stored values."""
@@ -120,9 +123,10 @@ class Query:
         views = await bind_views(session, self._statement, self._views)
         # An overflow ends the DuckDB transaction that holds a read view.
         precision = max(self._precision, Precision.WIDE) if tx.keeps_view else self._precision
-        translation = Translation(
-            session, self._statement, await load_builtins(session.mirror, self._statement.schema.added), precision
-        )
+        builtins = await load_builtins(session.mirror, self._statement.schema.added)
+        if self._may_write:
+            precision = Precision.EXACT  # A second attempt would repeat the function's writes.
+        translation = Translation(session, self._statement, builtins, precision)
         translation.views = views.selects
 
         def generate() -> tuple[str, list[object]]:

@@ -62,6 +62,11 @@ def split_requests(inputs: Sequence[str]) -> Iterator[str]:
 def _compute(translation: Translation, call: Call, request: str) -> list[bytes | None]:
     if translation.ctx.kill_query or translation.id not in RUNNING:
         raise mysql_error(ER.QUERY_INTERRUPTED)
-    rows = translation.mirror.query_blocking(call.sql, [request], [types.JSONB], [call.result_format]).data_rows
+    with translation.scan_lock:
+        translation.mirror.is_in_scan = True
+        try:
+            rows = translation.mirror.query_blocking(call.sql, [request], [types.JSONB], [call.result_format]).data_rows
+        finally:
+            translation.mirror.is_in_scan = False
     values = [None if row[_SIZE_OFFSET] == 0xFF else row[_VALUE_OFFSET:] for row in rows]
     return values if call.finish is None else [None if value is None else call.finish(value) for value in values]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from aurora_mysql.postgresql.query.late_calls import LateCalls
+from aurora_mysql.postgresql.rows.results import read_all
 import asyncio
 from collections.abc import Sequence
 
@@ -16,14 +18,18 @@ from aurora_mysql.postgresql.statement import Outcome, Session, Statement
 
 
 class QueryPlan:
-    def __init__(self, statement: Statement, rows: RowQuery | None) -> None:
+    def __init__(self, statement: Statement, rows: RowQuery | None, late_calls: LateCalls | None = None) -> None:
         assert statement.tree is not None
         self.rows, self.is_short = rows, rows is not None
         self.needs, self._general = collect_privileges(statement), Query(statement, statement.tree)
+        self._late_calls = late_calls
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_privileges(session, self.needs)
         found = None if self.rows is None else await self.rows.encode(session, params, formats)
+        if found is None and self._late_calls is not None:
+            batches = self._late_calls.encode(session, params, formats)
+            return Outcome("SELECT", await read_all(session, Outcome("", batches)))
         return Outcome("SELECT", found or await self._general.encode(session, params, formats))
 
     def build_command(self, session: Session) -> PostgresqlCommand | None:
@@ -38,4 +44,10 @@ async def plan_rows(session: Session, statement: Statement) -> RowQuery | None:
 
 async def plan_query(session: Session, statement: Statement) -> QueryPlan:
     rows = await plan_rows(session, statement)
-    return await asyncio.to_thread(QueryPlan, statement, None) if rows is None else QueryPlan(statement, rows)
+    added = statement.schema.added
+    builtins = await load_builtins(session.mirror, added)
+
+    def build() -> QueryPlan:
+        return QueryPlan(statement, rows, LateCalls.try_build(statement, builtins) if added and added.functions else None)
+
+    return await asyncio.to_thread(build) if rows is None else build()

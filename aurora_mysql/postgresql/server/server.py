@@ -21,7 +21,7 @@ from aurora_mysql.postgresql.server.connection import Connection
 from aurora_mysql.postgresql.server.mirror_keeper import MirrorKeeper
 from aurora_mysql.postgresql.server.startup import CancelRequest, LoginRequest, read_request
 from aurora_mysql.postgresql.session.cache import StatementCache
-from aurora_mysql.postgresql.session.functions import answer_call
+from aurora_mysql.postgresql.session.functions import SessionCaller
 from aurora_mysql.postgresql.session.native_statements import NativeCaches
 from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.recording import convert_exception
@@ -183,7 +183,7 @@ class PostgresqlServer:
         session = ClientSession(
             self._executor, ctx, channel, mirror, database, Shared(databases, self._cache, self._hub)
         )
-        mirror.on_call = partial(answer_call, session)
+        mirror.caller = SessionCaller(session)
         cleanup.push_async_callback(session.transaction.close)
         await session.settings.reload()
         return session

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword
 from aurora_mysql.postgresql.session import analysis
-from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
+from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache, Templates
 from aurora_mysql.postgresql.session.mirrors import SessionMirrors
 from aurora_mysql.postgresql.session.portals import PreparedStatement
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
@@ -58,6 +59,9 @@ class Analyser:
                 self._cache.add(key, entry)
             return entry
         raise mysql_error(ER.TABLE_DEF_CHANGED)
+
+    def get_templates(self, schema: MirrorSchema) -> Templates:
+        return self._cache.templates.setdefault(schema, Templates())
 
     def is_analysed(self, sql: str) -> bool:
         return (self._mirrors.database, self._settings.cache_key, sql, ()) in self._cache

@@ -23,7 +23,6 @@ _THREAD_THRESHOLD_CHARS = 16 << 10
 _BYTES_PER_CHAR = 8
 #: Searching a longer text for relative times would stall the event loop.
 _MAX_CACHED_CHARS = 1 << 20
-_SET_CONFIG_OID = 2078
 #: regclass, regtype and regrole, and their arrays.
 _OBJECT_TYPE_OIDS = (2205, 2206, 4096, 2210, 2211, 4097)
 _QUERY_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "(")
@@ -54,7 +53,10 @@ async def analyse(
         _check_command(statement.tree, schema)
         size_chars += tree_chars + (await _expand_views(mirror, statement) if schema.views else 0)
     build = partial(_build_entry, database, statement, size_chars)
-    return await asyncio.to_thread(build) if size_chars > _THREAD_THRESHOLD_CHARS else build()
+    entry = await asyncio.to_thread(build) if size_chars > _THREAD_THRESHOLD_CHARS else build()
+    if database.has_altered(schema, entry.table_oids):
+        raise StalePlanError
+    return entry
 
 
 def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int) -> CachedStatement:
@@ -67,7 +69,7 @@ def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int
         table_oids=frozenset() if tree is None else schema.find_user_tables(tree),
         has_object_constants=any(node.get("consttype") in _OBJECT_TYPE_OIDS for node in nodes),
         needs_facts=tree is not None and (database.check_query(tree, schema) or "reltuples" in statement.sql),
-        changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in nodes),
+        changes_settings=any(node.get("funcid") in database.setting_functions for node in nodes),
         calls_functions=any(node.get("funcid") in added or node["node"] == "COERCETODOMAIN" for node in nodes),
     )
 

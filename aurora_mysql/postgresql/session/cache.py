@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Hashable
 from dataclasses import dataclass
 from functools import cache
 from weakref import WeakKeyDictionary
@@ -10,6 +11,7 @@ from weakref import WeakKeyDictionary
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.session.code_variables import Template
 from aurora_mysql.postgresql.session.schema_change import has_same_write_rules, list_kept_relations
 from aurora_mysql.postgresql.statement import Plan, Statement
 from aurora_mysql.postgresql.tree import SELECT
@@ -17,6 +19,8 @@ from aurora_mysql.sql.context.statement_record import StatementShape
 
 MAX_CACHE_BYTES = 64 << 20
 ENTRY_OVERHEAD_BYTES = 4096
+_MAX_TEMPLATE_CHARS = 1 << 20
+_TEMPLATE_OVERHEAD_CHARS = 200
 
 #: The database, the settings, the text and the declared types of the parameters.
 CacheKey = tuple[MirrorDatabase, str, str, tuple[int, ...]]
@@ -60,6 +64,25 @@ class CachedStatement:
         return tree is not None and tree["commandType"] == SELECT and not tree["hasModifyingCTE"]
 
 
+class Templates:
+    """Keeps the statements of code whose variables were resolved for one schema, and starts again when it is full."""
+
+    def __init__(self) -> None:
+        self._by_key: dict[Hashable, Template] = {}
+        self._size_chars = 0
+
+    def get(self, key: Hashable) -> Template | None:
+        return self._by_key.get(key)
+
+    def add(self, key: Hashable, template: Template, size_chars: int) -> None:
+        self._size_chars += size_chars + _TEMPLATE_OVERHEAD_CHARS
+        if self._size_chars > _MAX_TEMPLATE_CHARS:
+            self._by_key.clear()
+            self._size_chars = 0
+        else:
+            self._by_key[key] = template
+
+
 class StatementCache:
     """Evicts the least recently used statements, and those that depend on a changed definition or grant."""
 
@@ -67,6 +90,7 @@ class StatementCache:
         self._entries: OrderedDict[CacheKey, CachedStatement] = OrderedDict()
         self._schemas: WeakKeyDictionary[MirrorDatabase, MirrorSchema] = WeakKeyDictionary()
         self._size_bytes = 0
+        self.templates: WeakKeyDictionary[MirrorSchema, Templates] = WeakKeyDictionary()
 
     def __contains__(self, key: CacheKey) -> bool:
         return key in self._entries

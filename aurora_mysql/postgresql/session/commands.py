@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.postgresql.code.plpgsql import find_custom_setting
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -12,7 +13,7 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.locking import acquire_lock, check_writer
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.explain.command import explain, parse_explain
-from aurora_mysql.postgresql.lexer import Token, tokenize
+from aurora_mysql.postgresql.lexer import Token, split_tokens, tokenize
 from aurora_mysql.postgresql.messages import HEADER, TEXT, Reader
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.results import encode_texts
@@ -35,7 +36,7 @@ _LOCK_MODES: dict[str, tuple[str, LockMode | None]] = {
 _USE_MYSQL = "Use the MySQL endpoint for this."
 _HINTS = {
     "MERGE": "Use INSERT ... ON CONFLICT.",
-    **dict.fromkeys(("GRANT", "REVOKE", "CALL"), _USE_MYSQL),
+    **dict.fromkeys(("GRANT", "REVOKE"), _USE_MYSQL),
 }
 
 
@@ -56,14 +57,7 @@ class _Command:
 
     def split_list(self, start: int, end: int | None = None) -> list[str]:
         """Return the texts between the top-level commas in a range of tokens."""
-        items: list[list[Token]] = [[]]
-        depth = 0
-        for token in self.tokens[start:end]:
-            depth += (token.text in ("(", "[")) - (token.text in (")", "]"))
-            if token.text == "," and not depth:
-                items.append([])
-            else:
-                items[-1].append(token)
+        items = split_tokens(self.tokens[start:end], ",")
         return [self.statement.sql[item[0].start : item[-1].end] for item in items if item]
 
 
@@ -128,7 +122,9 @@ async def _set(command: _Command) -> Outcome:
         raise unsupported("importing a snapshot", "Run pg_dump without --jobs.")
     if words[0] == "CONSTRAINTS":
         return await _set_constraints(command)
-    await transaction.change_settings(rename_idle_timeouts(command.statement.sql))
+    sql = rename_idle_timeouts(command.statement.sql)
+    declaration = command.session.settings.write_declaration(find_custom_setting(command.tokens))
+    await transaction.change_settings(f"{sql}\n;{declaration}")
     return Outcome(command.words[0])
 
 
@@ -154,6 +150,11 @@ async def _show(command: _Command) -> Outcome:
     return await relay(command.session, command.session.mirrors.own, statement, (), command.formats)
 
 
+async def _call(command: _Command) -> Outcome:
+    outcome = await relay(command.session, command.session.mirror, command.statement, command.params, command.formats)
+    return outcome if command.statement.fields is not None else Outcome("CALL")
+
+
 async def _prepare(command: _Command) -> Outcome:
     if "AS" not in command.words:
         raise unsupported("two-phase commit", _USE_MYSQL)
@@ -170,7 +171,6 @@ async def _explain(command: _Command) -> Outcome:
     statement = await session.analyse(sql, command.statement.param_types)
     if statement.keyword == "EXECUTE":
         statement, params = await _bind_prepared(replace(command, statement=statement))
-    session.mirror.checks_functions = bool(statement.schema.added and statement.schema.added.functions)
     await session.transaction.enter_engine()
     rows = [[line] for line in await explain(session, statement, params, options)]
     return Outcome("EXPLAIN", await encode_texts(session, command.statement.fields or (), rows, command.formats))
@@ -251,7 +251,8 @@ async def _listen(command: _Command) -> Outcome:
 async def _lock(command: _Command) -> Outcome:
     """Keep the definitions of tables from changing, and lock their rows in the nearest mode that the engine has."""
     session, words = command.session, command.words
-    session.transaction.require_block("LOCK TABLE")
+    if not session.mirrors.is_in_code:
+        session.transaction.require_block("LOCK TABLE")
     is_nowait = words[-1] == "NOWAIT" and len(words) > 2
     end = words.index("IN") if "IN" in words else len(words) - is_nowait
     privilege, mode = _LOCK_MODES.get(" ".join(words[end + 1 : len(words) - 1 - is_nowait]), ("UPDATE", "X"))
@@ -285,6 +286,16 @@ async def _maintain(command: _Command) -> Outcome:
     return Outcome("VACUUM" if words[0] == "VACUUM" else "ANALYZE")
 
 
+async def _reindex(command: _Command) -> Outcome:
+    """Check the name in REINDEX. The engine's indexes never need to be rebuilt."""
+    start = command.words.index(")") + 1 if command.words[1] == "(" else 1
+    kind = command.words[start]
+    if kind in ("TABLE", "INDEX", "SCHEMA"):
+        name = command.split_list(start + 1 + (command.words[start + 1] == "CONCURRENTLY"))[0]
+        await command.session.mirror.query(f"SELECT $1::{'regnamespace' if kind == 'SCHEMA' else 'regclass'}", [name])
+    return Outcome("REINDEX")
+
+
 _HANDLERS: dict[str, Callable[[_Command], Awaitable[Outcome]]] = {
     **dict.fromkeys(("BEGIN", "START"), _begin),
     **dict.fromkeys(("COMMIT", "END", "ROLLBACK", "ABORT"), _end),
@@ -293,6 +304,7 @@ _HANDLERS: dict[str, Callable[[_Command], Awaitable[Outcome]]] = {
     "SAVEPOINT": _add_savepoint,
     "RELEASE": _release_savepoint,
     "SHOW": _show,
+    "CALL": _call,
     "PREPARE": _prepare,
     "EXECUTE": _execute,
     "EXPLAIN": _explain,
@@ -301,4 +313,5 @@ _HANDLERS: dict[str, Callable[[_Command], Awaitable[Outcome]]] = {
     "CLOSE": _close,
     **dict.fromkeys(("LISTEN", "UNLISTEN", "NOTIFY"), _listen),
     "LOCK": _lock,
+    "REINDEX": _reindex,
 }

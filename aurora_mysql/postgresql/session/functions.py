@@ -1,12 +1,17 @@
-"""Run the functions that the mirror passes back to its session: sequences, advisory locks and pg_notify()."""
+"""Run the functions that the mirror passes back to its session: statements, sequences, locks and pg_notify()."""
 
 from __future__ import annotations
 
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.postgresql.session.code_statements import run_for_code
+from aurora_mysql.postgresql.messages import encode_notice
+from aurora_mysql.postgresql.mirror.callbacks import Undo
+from aurora_mysql.postgresql.session.recording import convert_exception
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_name
 from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.sql.access.visibility import Visibility
@@ -21,17 +26,42 @@ _PRIVILEGES = {
 }
 
 
-async def answer_call(session: CommandSession, name: str, arguments: Sequence[str | None]) -> str:
+class SessionCaller:
+    """Implements the mirror's `Caller`."""
+
+    def __init__(self, session: CommandSession) -> None:
+        self._session = session
+
+    async def answer(self, name: str, arguments: Sequence[str | None]) -> str:
+        try:
+            return await _answer_call(self._session, name, arguments)
+        except (PgError, ConnectionError):
+            raise
+        except Exception as error:
+            raise convert_exception(error) from error
+
+    async def mark(self) -> Undo:
+        try:
+            return await self._session.transaction.mark()
+        except MySQLError as error:
+            raise convert_exception(error) from error
+
+    def send_notice(self, notice: Mapping[str, str]) -> None:
+        self._session.client.send(encode_notice(b"N", notice))
+
+
+async def _answer_call(session: CommandSession, name: str, arguments: Sequence[str | None]) -> str:
     """Return the text of a function's result. A user's function can make up a call, so nothing is taken for granted."""
     transaction = session.transaction
     match name, *arguments:
         case "pg_notify", channel, payload:
-            return await answer_call(session, "NOTIFY", (channel or "", payload or ""))
-        case "NOTIFY" | "LISTEN" | "UNLISTEN", str(channel), str(payload):
-            if name != "UNLISTEN":
-                transaction.require_writer(name)
-            transaction.notifications.add(name, channel, payload)
+            transaction.require_writer("NOTIFY")
+            transaction.notifications.add("NOTIFY", channel or "", payload or "")
             return ""
+        case "run", str(options), sql, str(settings), *values:
+            return await run_for_code(session, options, sql, settings, values)
+        case "refuse", str(feature):
+            raise unsupported(feature)
         case ("pg_advisory_unlock_all",):
             transaction.advisory_locks.release_session_locks()
             return ""

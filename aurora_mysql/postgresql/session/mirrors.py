@@ -1,22 +1,43 @@
-"""Chooses the mirror that shows a session's catalog."""
+"""Chooses the mirror that shows a session's catalog, and a connection to it that is not busy."""
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
+
 from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.clock import write_begin
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
-from aurora_mysql.postgresql.session.settings import Settings
+from aurora_mysql.postgresql.session.settings import Settings, write_local_settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.sql.context.session import SessionContext
+
+#: Each level of statements in code keeps a process of the mirror busy.
+MAX_CODE_DEPTH = 16
+
+
+@dataclass
+class _Level:
+    """The client's statements are level 0. The statements of the code that they call are level 1, and so on."""
+
+    depth: int = 0
+    is_in_scan: bool = False
+    #: The borrowed connection, with its database and the settings that it has been given.
+    connection: MirrorConnection | None = None
+    database: MirrorDatabase | None = None
+    settings: dict[str, str] = field(default_factory=dict)
 
 
 class SessionMirrors:
     """Implements the planners' `Mirrors`.
 
-    While the transaction has changed the schema, or the session has temporary objects, `current` and `database` are
-    private ones. `own` always has the session's settings and savepoints.
+    While the transaction has changed the schema, or the session has temporary objects, `database` is a private one.
+    `current` is then a borrowed connection, as it is for the statements of code. `own` always has the session's
+    settings and savepoints.
     """
 
     def __init__(
@@ -33,7 +54,18 @@ class SessionMirrors:
         self.current = self.own = own
         self.database = self._own_database = database
         self._databases = databases
-        self._copied_settings = ""
+        self._level = _Level()
+        self._own_account = self._account = ctx.user.user, ctx.user.host
+        #: The databases that are held until the transaction ends, by the account and whether they are private.
+        self._acquired: dict[tuple[tuple[str, str], bool], MirrorDatabase] = {}
+
+    @property
+    def is_in_code(self) -> bool:
+        return self._level.depth > 0
+
+    @property
+    def is_in_scan(self) -> bool:
+        return self._level.is_in_scan
 
     @property
     def has_temporary_objects(self) -> bool:
@@ -41,36 +73,112 @@ class SessionMirrors:
 
     @property
     def search_path(self) -> str:
-        first = [TEMPORARY_SCHEMA] * self.has_temporary_objects
-        return ", ".join(filter(None, [*first, self._settings["search_path"]]))
+        path = self._settings["search_path"]
+        is_missing = self.has_temporary_objects and not path.startswith(TEMPORARY_SCHEMA)
+        return ", ".join(filter(None, [TEMPORARY_SCHEMA * is_missing, path]))
 
     async def acquire_complete_database(self) -> MirrorDatabase:
         return await self._databases.acquire(self._ctx, is_private=True, is_complete=True)
 
     async def follow_draft(self) -> None:
-        if self.current is self.own:
-            if self._engine.catalog_of(self._ctx) is self._engine.catalog:
-                return
-            database = await self._databases.acquire(self._ctx, is_private=True)
-            try:
-                self.current, self.database = await database.connect({}), database
-            except BaseException:
-                database.release()
+        level = self._level
+        is_private = self._engine.catalog_of(self._ctx) is not self._engine.catalog
+        is_private = is_private or (self._account, True) in self._acquired
+        if not is_private and not level.depth:
+            return
+        database = await self._find_database(is_private=is_private)
+        if database is not level.database:
+            await self._give_back(level)
+            level.connection = await self._borrow(database, level)
+            level.database = database
+        assert level.connection is not None
+        self.current, self.database = level.connection, database
+        settings = self._settings.export() | {"search_path": self.search_path}
+        if settings != level.settings:
+            level.settings = settings
+            if self.current.in_transaction:
+                await self.current.post(write_local_settings(settings))
+
+    async def _find_database(self, *, is_private: bool) -> MirrorDatabase:
+        if self._account == self._own_account and not is_private:
+            return self._own_database
+        if (key := (self._account, is_private)) not in self._acquired:
+            self._acquired[key] = await self._databases.acquire(self._ctx, is_private=is_private)
+        return self._acquired[key]
+
+    async def _borrow(self, database: MirrorDatabase, level: _Level) -> MirrorConnection:
+        try:
+            connection = await database.spares.take()
+        except PgError as error:
+            if error.sqlstate != "53300":
                 raise
-            self.current.is_guarded, self.current.on_call, self._copied_settings = True, self.own.on_call, ""
-            self.current.write_begin = lambda: write_begin(self._transaction.now)
-        if (sql := self._settings.write_copy(self.search_path)) != self._copied_settings:
-            await self.current.query(sql)
-            self._copied_settings = sql
+            raise PgError("53300", "too many sessions are changing the schema or running functions") from error
+
+        def begin() -> str:
+            settings = {**level.settings, "endpoint.session_user": self._own_database.role}
+            return f"{write_begin(self._transaction.now)}; {write_local_settings(settings)}"
+
+        connection.is_guarded = True
+        connection.runs_code = False
+        connection.caller = self.own.caller
+        connection.write_begin = begin
+        return connection
+
+    async def _give_back(self, level: _Level) -> None:
+        connection, database = level.connection, level.database
+        level.connection = level.database = None
+        if connection is None or database is None or connection.is_closed:
+            return
+        connection.caller = None
+        connection.code_settings = {}
+        connection.write_begin = lambda: "BEGIN"
+        if connection.in_transaction:
+            await connection.end_transaction("ROLLBACK")
+        database.spares.give_back(connection)
+
+    def take_changed_settings(self) -> dict[str, str]:
+        """Return the settings that code has changed on the current connection."""
+        after, self.current.code_settings = self.current.code_settings, {}
+        if not after:
+            return {}
+        before = self._settings.export() if self.current is self.own else self._level.settings
+        return {name: value for name, value in after.items() if value is not None and value != before.get(name)}
+
+    @asynccontextmanager
+    async def enter_code(
+        self, settings: Mapping[str, str | None] | None, definer: tuple[str, str] | None = None
+    ) -> AsyncIterator[None]:
+        outer = self._level, self.current, self.database
+        if self._level.depth >= MAX_CODE_DEPTH:
+            hint = f"Statements that call functions or fire triggers may nest {MAX_CODE_DEPTH} deep."
+            raise PgError("54001", "stack depth limit exceeded", hint=hint)
+        inherited = {**self._settings.export(), **self.current.code_settings} if settings is None else settings
+        with self._settings.inherit(inherited), self._switch_account(definer):
+            level = self._level = _Level(self._level.depth + 1, self.is_in_scan or self.current.is_in_scan)
+            try:
+                await self.follow_draft()
+                yield
+            finally:
+                self._level, self.current, self.database = outer
+                await self._give_back(level)
+
+    @contextmanager
+    def _switch_account(self, account: tuple[str, str] | None) -> Iterator[None]:
+        ctx = self._ctx
+        saved = ctx.user, ctx.roles, self._account
+        if account is not None:
+            if (user := self._engine.catalog.users.get(account)) is None:
+                raise PgError("42501", "permission denied: the definer of the function does not exist")
+            ctx.user, ctx.roles, self._account = user, user.default_roles, account
+        try:
+            yield
+        finally:
+            ctx.user, ctx.roles, self._account = saved
 
     async def end_private(self) -> None:
-        """End the private mirror's transaction, and leave that mirror unless it has temporary objects."""
-        if self.current is self.own:
-            return
-        if self.has_temporary_objects:
-            if self.current.in_transaction:
-                await self.current.end_transaction("COMMIT")  # it has only copied the settings
-        else:
-            self.current.close()
-            self.database.release()
-            self.current, self.database = self.own, self._own_database
+        """Give back what the transaction has borrowed, except for a database with temporary objects."""
+        self.current, self.database = self.own, self._own_database
+        await self._give_back(self._level)
+        for key in list(self._acquired):
+            if key != (self._own_account, True) or not self.has_temporary_objects:
+                self._acquired.pop(key).release()

@@ -8,9 +8,12 @@ from typing import NamedTuple
 
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.mirror.code_trace import MAX_QUEUED_BYTES, check_notification
+from aurora_mysql.postgresql.lexer import MAX_NAME_BYTES
 
 MAX_CHANNELS = 10_000
+MAX_PAYLOAD_BYTES = 7999
+#: The limit of a transaction's notifications, and of those that wait for one listener.
+MAX_QUEUED_BYTES = 16 << 20
 _OVERHEAD_BYTES = 100
 
 
@@ -43,7 +46,7 @@ class Notifications:
 
     def add(self, command: str, channel: str, payload: str = "") -> None:
         if command == "NOTIFY" or channel:
-            check_notification(channel, payload)
+            _check_notification(channel, payload)
         if command == "LISTEN" and len(self._channels) >= MAX_CHANNELS:
             raise PgError("54000", f"a session may listen to {MAX_CHANNELS} channels at most")
         self._action_bytes += len(payload) + _OVERHEAD_BYTES
@@ -94,3 +97,11 @@ class Notifications:
         self._inbox.clear()
         self._inbox_bytes = 0
         return data
+
+
+def _check_notification(channel: str, payload: str) -> None:
+    """Raise 22023 for a channel or payload that PostgreSQL rejects."""
+    if not 0 < len(channel.encode()) <= MAX_NAME_BYTES:
+        raise PgError("22023", "channel name too long" if channel else "channel name cannot be empty")
+    if len(payload.encode()) > MAX_PAYLOAD_BYTES:
+        raise PgError("22023", "payload string too long")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
@@ -12,7 +13,9 @@ from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.copy.planner import plan_copy
-from aurora_mysql.postgresql.ddl.block import run_block
+from aurora_mysql.postgresql.session.code_statements import run_block
+from aurora_mysql.postgresql.messages import TEXT
+from aurora_mysql.postgresql.ddl.materialized_views import plan_refresh
 from aurora_mysql.postgresql.ddl.planner import plan_ddl
 from aurora_mysql.postgresql.ddl.temporary import drop_at_commit
 from aurora_mysql.postgresql.errors import PgError, unsupported
@@ -32,9 +35,9 @@ from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.relay import relay
-from aurora_mysql.postgresql.session.settings import Settings
+from aurora_mysql.postgresql.session.settings import Settings, write_local_settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
-from aurora_mysql.postgresql.statement import Client, Outcome, Plan, RowBatch, RowPlan, Statement
+from aurora_mysql.postgresql.statement import Client, Outcome, Plan, RowBatch, RowPlan, Statement, WriteContext
 from aurora_mysql.postgresql.tree import SELECT
 from aurora_mysql.postgresql.write.locking_query import plan_locking_query
 from aurora_mysql.postgresql.write.planner import plan_write
@@ -49,7 +52,7 @@ from aurora_mysql.util.closing_stream import close
 
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")
 _CURSOR_COMMANDS = {"DECLARE": cursors.declare, "FETCH": cursors.fetch, "MOVE": cursors.fetch}
-_UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
+_UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate, "REFRESH": plan_refresh}
 
 
 class Shared(NamedTuple):
@@ -76,6 +79,7 @@ class ClientSession:
         #: Set by the protocol if further statements may belong to the same implicit transaction.
         self.is_in_batch = False
         self.sequences = SessionSequences(executor.engine, ctx)
+        self.write_context = WriteContext()
         mirror.is_guarded = True
         self.settings, self.portals = Settings(ctx, mirror), Portals()
         self.transaction = SessionTransaction(
@@ -111,6 +115,7 @@ class ClientSession:
     def is_only_statement(self) -> bool:
         return not (
             self.transaction.is_block or self.is_in_batch or self.ctx.draft or self.mirrors.has_temporary_objects
+            or self.mirrors.is_in_code
         )
 
     async def enter_draft(self, command: str) -> SchemaDraft:
@@ -173,7 +178,7 @@ class ClientSession:
             raise mysql_error(errno)
         if keyword not in ENDING_KEYWORDS:
             self.check_cancelled()
-            if keyword not in ("FETCH", "MOVE", "CLOSE"):
+            if keyword not in ("FETCH", "MOVE", "CLOSE") and not self.mirrors.is_in_code:
                 await self.portals.buffer_streams()
         start, self._depth = len(postponed), self._depth + 1
         try:
@@ -184,7 +189,22 @@ class ClientSession:
             if not isinstance(outcome.rows, RowBatch | None):
                 outcome.rows = await read_all(self, outcome)
             postponed[start:] = await self.check_keys(start, lambda *key: not self.transaction.is_deferred(*key))
+        if not self._depth and not self.mirrors.is_in_code and (changed := self.mirrors.take_changed_settings()):
+            await self.transaction.change_settings("" if self.mirror is self.mirrors.own else write_local_settings(changed))
         return outcome
+
+    async def run_in_code(self, entry: CachedStatement, params: Parameters) -> Outcome:
+        """Run a statement of a function. Like the client's, it fires its triggers and checks its keys when it ends."""
+        if self.mirrors.is_in_scan and (entry.reads_tables or entry.statement.tree is None):
+            feature = "a function that uses tables in this part of a query that DuckDB runs"
+            raise unsupported(feature, "Call it in the outermost select list, or use a join instead.")
+        outer = self._depth, self.write_context
+        self._depth = 0
+        self.write_context = replace(self.write_context, postponed=None)
+        try:
+            return await self.run(entry, params, [TEXT] * len(entry.statement.fields or ()))
+        finally:
+            self._depth, self.write_context = outer
 
     async def _run_with_replans(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         for _ in range(MAX_REPLANS):
@@ -202,15 +222,10 @@ class ClientSession:
             await self.mirrors.database.load_facts(self.ctx)
         if statement.keyword in _CURSOR_COMMANDS:
             return await _CURSOR_COMMANDS[statement.keyword](self, statement, params, formats)
-        # A write may reach functions through defaults, domains and triggers.
-        is_write = statement.keyword == "COPY" or (
-            statement.tree is not None and statement.tree["commandType"] != SELECT
-        )
-        added = statement.schema.added
-        self.mirrors.current.checks_functions = bool(added and added.functions and (entry.calls_functions or is_write))
+        self._expect_code(entry)
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
-            entry.plan = entry.plan or await self._plan(statement)
+            entry.plan = entry.plan or await self.plan(statement)
             return await entry.plan.run(self, params, formats)
         if statement.tree is not None:
             return await self._run_without_tables(entry, params, formats)
@@ -224,7 +239,17 @@ class ClientSession:
             return await run_block(self, statement)
         return await run_command(self, statement, params, formats)
 
-    async def _plan(self, statement: Statement) -> Plan:
+    def _expect_code(self, entry: CachedStatement) -> None:
+        """Tell the mirror's connection if the statement may reach functions, also through defaults and triggers."""
+        statement = entry.statement
+        added = statement.schema.added
+        may_call = bool(added and added.functions) and (entry.calls_functions or not entry.only_reads)
+        is_nested_setting = entry.changes_settings and self.mirrors.is_in_code
+        runs_code = may_call or is_nested_setting or statement.keyword == "DO"
+        self.mirror.runs_code = runs_code or (self._depth > 1 and self.mirror.runs_code)
+        self.mirror.counts_table_uses = statement.schema.has_parsed_table_uses
+
+    async def plan(self, statement: Statement) -> Plan:
         if statement.tree is None:
             return await _UTILITY_PLANNERS[statement.keyword](self, statement)
         if (plan := plan_substatement(statement)) is not None:
@@ -236,7 +261,7 @@ class ClientSession:
     async def _find_plan(self, entry: CachedStatement) -> Plan | None:
         """Return the plan of a query or a write. A query without tables has one only if it doesn't need the mirror."""
         if entry.reads_tables:
-            entry.plan = entry.plan or await self._plan(entry.statement)
+            entry.plan = entry.plan or await self.plan(entry.statement)
         elif not entry.is_planned:
             rows = await plan_rows(self, entry.statement)
             entry.is_planned, entry.plan = True, QueryPlan(entry.statement, rows) if rows and rows.command else None
@@ -248,9 +273,11 @@ class ClientSession:
         query = plan.rows if isinstance(plan := await self._find_plan(entry), QueryPlan) else None
         if query is not None and (rows := await query.encode(self, params, formats)) is not None:
             return Outcome("SELECT", rows)
-        mirror = self.mirrors.own if entry.changes_settings else self.mirrors.current
-        outcome = await relay(self, mirror, entry.statement, params, formats)
-        if entry.changes_settings:
+        changes_own = entry.changes_settings and not self.mirrors.is_in_code
+        outcome = await relay(self, self.mirrors.own if changes_own else self.mirror, entry.statement, params, formats)
+        if entry.calls_functions and not changes_own and not isinstance(outcome.rows, RowBatch):
+            outcome.rows = await read_all(self, outcome)  # The functions must not run during a later statement.
+        elif changes_own:
             if not isinstance(outcome.rows, RowBatch):
                 await close(outcome.rows)
                 raise unsupported("set_config() in a query with many rows", "Use SET.")

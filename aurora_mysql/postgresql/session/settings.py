@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 from aurora_mysql.postgresql.errors import PgError, unsupported
-from aurora_mysql.postgresql.lexer import quote_literal
+from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
@@ -33,7 +34,13 @@ _ANALYSIS = (
     *("search_path", "TimeZone", "DateStyle", "IntervalStyle", "timezone_abbreviations", "transform_null_equals"),
     *("lc_monetary", "xmloption", "backslash_quote"),
 )
+#: This setting lists the names of those that the session has invented, such as app.user_id. See `mirror/code.sql`.
+_CUSTOM_NAMES = "endpoint.settings"
+_CUSTOM_OPTION = re.compile(r"(?:-c\s*|--)(\w+(?:\.\w+)+)=")
+#: The settings that each of the session's connections to the mirror has.
+_COPIED = (*_ANALYSIS, "application_name", "check_function_bodies", "client_min_messages", _CUSTOM_NAMES)
 _NAMES = (
+    _CUSTOM_NAMES,
     *_RESTRICTED,
     *_ANALYSIS,
     *_STORED_TIMEOUTS,
@@ -60,6 +67,7 @@ class Settings(dict[str, str]):
         self._ctx, self._mirror = ctx, mirror
         self._lock_timeouts = {name: ctx.get_variable(name) for name in _LOCK_TIMEOUTS}
         self.cache_key = ""
+        self._custom: dict[str, str] = {}
         self.statement_timeout_s = self.lock_timeout_s = self.idle_in_transaction_s = self.idle_s = 0.0
         #: True if a value may change again when the current transaction ends.
         self.is_provisional = False
@@ -72,9 +80,11 @@ class Settings(dict[str, str]):
         self.is_provisional = self._mirror.in_transaction
         rows = (await self._mirror.run_script(_SHOW_ALL)).decode_values()
         values = {name: (row[0] or b"").decode(errors="replace") for name, row in zip(_NAMES, rows, strict=True)}
-        for name, (pattern, hint) in _RESTRICTED.items():
-            if not re.fullmatch(pattern, values[name]):
-                raise unsupported(f"{name} = '{values[name]}'", hint)
+        _check_restricted(values)
+        self._custom = {}
+        if names := [name for name in values[_CUSTOM_NAMES].split(",") if _is_custom(name)]:
+            response = await self._mirror.run_script(";".join(f"SHOW {quote_name(name)}" for name in names))
+            self._custom = {name: str(value) for name, (value,) in zip(names, response.decode_rows(), strict=True)}
         self.idle_in_transaction_s, self.idle_s = (_parse_duration_s(values[name]) for name in _STORED_TIMEOUTS)
         self.update(values)
         self.cache_key = "\0".join(values[name] for name in _ANALYSIS)
@@ -84,12 +94,45 @@ class Settings(dict[str, str]):
         self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
         self._ctx.client.program_name = values["application_name"]
 
-    def write_copy(self, search_path: str) -> str:
-        """Return the statement that gives another connection the settings that affect analysis and results."""
-        names = (*_ANALYSIS, "application_name", "client_min_messages")
-        values = {**self, "search_path": search_path}
-        calls = (f"pg_catalog.set_config('{name}', {quote_literal(values[name])}, false)" for name in names)
-        return f"SELECT {', '.join(calls)}"
+    def export(self) -> dict[str, str]:
+        """Return the settings that affect analysis and results, for another connection."""
+        return {name: self[name] for name in _COPIED} | self._custom
+
+    @contextmanager
+    def inherit(self, exported: Mapping[str, str | None]) -> Iterator[None]:
+        """Have the settings of a running function, while one of its statements runs."""
+        values = {name: value for name, value in exported.items() if value is not None}
+        _check_restricted(values)
+        saved = dict(self), self._custom, self.cache_key
+        self.update({name: value for name, value in values.items() if name in _COPIED})
+        self._custom = {name: value for name, value in values.items() if _is_custom(name)}
+        self.cache_key = "\0".join(self[name] for name in _ANALYSIS)
+        try:
+            yield
+        finally:
+            self.update(saved[0])
+            self._custom, self.cache_key = saved[1:]
+
+    def write_declaration(self, name: str) -> str:
+        """Return the statement that adds a name to those of the custom settings, or '' if there is no need."""
+        if not _is_custom(name) or name in self._custom:
+            return ""
+        return f"SET {_CUSTOM_NAMES} = {quote_literal(','.join([*self._custom, name]))}"
+
+
+def write_local_settings(values: Mapping[str, str]) -> str:
+    calls = (f"pg_catalog.mirror_set_config({quote_literal(name)}, {quote_literal(one)}, true)" for name, one in values.items())
+    return f"SELECT {', '.join(calls)}"
+
+
+def _is_custom(name: str) -> bool:
+    return "." in name and not name.startswith("endpoint.")
+
+
+def _check_restricted(values: Mapping[str, str]) -> None:
+    for name, (pattern, hint) in _RESTRICTED.items():
+        if name in values and not re.fullmatch(pattern, values[name]):
+            raise unsupported(f"{name} = '{values[name]}'", hint)
 
 
 def rename_idle_timeouts(sql: str) -> str:
@@ -101,6 +144,8 @@ def prepare_startup(settings: Mapping[str, str]) -> dict[str, str]:
     """Return a client's startup parameters for the mirror."""
     renamed = {rename_idle_timeouts(name): value for name, value in settings.items()}
     defaults = "".join(f"-c {name}=0 " for name in _STORED_TIMEOUTS)
+    custom = filter(_is_custom, [*settings, *_CUSTOM_OPTION.findall(settings.get("options", ""))])
+    renamed[_CUSTOM_NAMES] = ",".join(custom).lower()
     return {**renamed, "options": defaults + _IDLE_TIMEOUT.sub(r"endpoint.\1", settings.get("options", ""))}
 
 

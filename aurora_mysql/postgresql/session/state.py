@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from aurora_mysql.postgresql.session.cache import CachedStatement
+from aurora_mysql.postgresql.mirror.connection import Parameters
 from collections.abc import Callable
 from typing import Protocol
 
@@ -12,7 +14,7 @@ from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.settings import Settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
-from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 
 
@@ -31,4 +33,5 @@ class CommandSession(Session, Protocol):
     def settings(self) -> Settings: ...
     async def prepare(self, name: str, sql: str, declared_types: tuple[int, ...]) -> None: ...
     async def check_keys(self, start: int, is_due: Callable[[Table, ForeignKey], bool]) -> list[PostponedKey]: ...
+    async def run_in_code(self, entry: CachedStatement, params: Parameters) -> Outcome: ...
     def check_cancelled(self) -> None: ...

@@ -6,6 +6,7 @@ that needs it. Outside a block, both end at Sync or at the end of a simple query
 
 from __future__ import annotations
 
+from aurora_mysql.postgresql.mirror.callbacks import Undo
 import asyncio
 import datetime as dt
 import time
@@ -37,15 +38,21 @@ MAX_SAVEPOINTS = 10_000
 _EPOCH = dt.datetime(1970, 1, 1)
 
 
-class _Savepoint(NamedTuple):
-    """The client's name, which may repeat, and the state that the engine's and the mirror's savepoints lack."""
+class _State(NamedTuple):
+    """The transaction has this state apart from that of the engine and the mirror."""
 
-    name: str
     schema_changes: int
     notifications: int
     advisory_locks: int
     postponed_keys: int
     deferrals: Mapping[object, bool]
+
+
+class _Savepoint(NamedTuple):
+    """The client's name for a savepoint may repeat."""
+
+    name: str
+    state: _State
 
 
 class SessionTransaction:
@@ -231,9 +238,35 @@ class SessionTransaction:
         if self._ctx.transaction is not None:
             self._ctx.transaction.savepoint(f"s{index}")
         await self._pass_on(f"SAVEPOINT s{index}")
+        self.savepoints.append(_Savepoint(name, self._save_state()))
+
+    def _save_state(self) -> _State:
         schema_changes = 0 if self._ctx.draft is None else self._ctx.draft.mark()
         marks = self.notifications.mark(), self.advisory_locks.mark(), len(self.postponed_keys)
-        self.savepoints.append(_Savepoint(name, schema_changes, *marks, self.deferrals))
+        return _State(schema_changes, *marks, self.deferrals)
+
+    def _restore_state(self, state: _State) -> None:
+        if self._ctx.draft is not None:
+            self._ctx.draft.roll_back_to(state.schema_changes)
+        self.notifications.roll_back_to(state.notifications)
+        self.advisory_locks.roll_back_to(state.advisory_locks)
+        del self.postponed_keys[state.postponed_keys :]
+        self.deferrals = state.deferrals
+
+    async def mark(self) -> Undo:
+        """Return the function that rolls back to this point, for a block of code that has a handler."""
+        transaction = self._ctx.transaction or await self.enter_engine()
+        position = transaction.statement_mark()
+        state = self._save_state()
+
+        async def undo() -> None:
+            if self._ctx.transaction is not transaction:
+                raise PgError("40P01", "a deadlock has rolled back the whole transaction")
+            await transaction.go_back_to(position)
+            await transaction.unlock_rows_since(position)
+            self._restore_state(state)
+
+        return undo
 
     async def release_savepoint(self, name: str) -> None:
         index = self._find_savepoint(name, "RELEASE SAVEPOINT")
@@ -249,20 +282,14 @@ class SessionTransaction:
         await self._portals.buffer_streams()
         if self._ctx.transaction is not None:
             await self._ctx.transaction.rollback_to_savepoint(f"s{index}")
-            await self._ctx.transaction.unlock_rows_since(f"s{index}")
+            await self._ctx.transaction.unlock_rows_since(self._ctx.transaction.get_savepoint_mark(f"s{index}"))
         elif self._uses_engine:
             raise PgError("40P01", "a deadlock has rolled back the whole transaction", hint="Run ROLLBACK.")
         await self._pass_on(f"ROLLBACK TO s{index}")
         if self._settings.is_provisional:
             await self._settings.reload()
         del self.savepoints[index + 1 :]
-        savepoint = self.savepoints[index]
-        if self._ctx.draft is not None:
-            self._ctx.draft.roll_back_to(savepoint.schema_changes)
-        self.notifications.roll_back_to(savepoint.notifications)
-        self.advisory_locks.roll_back_to(savepoint.advisory_locks)
-        del self.postponed_keys[savepoint.postponed_keys :]
-        self.deferrals = savepoint.deferrals
+        self._restore_state(self.savepoints[index].state)
         self.is_failed = False
 
     def require_block(self, command: str) -> None:

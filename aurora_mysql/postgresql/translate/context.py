@@ -8,6 +8,7 @@ from __future__ import annotations
 import enum
 import itertools
 import os
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
@@ -77,6 +78,8 @@ class Translation:
         self.calls: dict[Call, int] = {}
         #: The error of the last call that failed. DuckDB passes on only its text.
         self.failure: Exception | None = None
+        #: DuckDB's threads call the mirror one at a time.
+        self.scan_lock = threading.Lock()
         self._constants: dict[Value, Value] = {}
         self._names = itertools.count()
 

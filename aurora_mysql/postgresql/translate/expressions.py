@@ -59,7 +59,10 @@ def _translate_whole_row(scope: SqlScope, node: Node) -> Value:
     marker = Value(types.BOOL, f"({scope.markers[index]} IS NOT NULL)")
     if scope.grouping is not None:
         marker = scope.grouping.outputs.add(marker.with_sql(f"first({scope.grouping.inputs.add(marker).sql})"))
-    return compose(types.RECORD, 'SELECT "whole row" FROM (SELECT ', *items[1:], ') "whole row" WHERE ', marker)
+    source = [' FROM (SELECT ', *items[1:], ') "whole row" WHERE ', marker]
+    if node["vartype"] not in scope.translation.builtins.types or node["vartype"] == types.RECORD:
+        return compose(types.RECORD, 'SELECT "whole row"', *source)
+    return compose(node["vartype"], f'SELECT "whole row"::{scope.translation.name_type(node["vartype"])}', *source)
 
 
 def _translate_column(scope: SqlScope, node: Node) -> Value:
@@ -182,9 +185,19 @@ def _translate_array(scope: SqlScope, node: Node) -> Value:
 
 
 def _translate_row(scope: SqlScope, node: Node) -> Value:
-    if node["row_typeid"] != types.RECORD:
-        raise unsupported("a whole-row value", "List the columns that you need.")
-    return compose(types.RECORD, "ROW(", *separate(scope.translate_all(node["args"])), ")::record")
+    type_oid = node["row_typeid"]
+    cast = f")::{scope.translation.name_type(type_oid)}"
+    return compose(type_oid, "ROW(", *separate(scope.translate_all(node["args"])), cast)
+
+
+def _translate_field(scope: SqlScope, node: Node) -> Value:
+    row = scope.translate(node["arg"])
+    fields = scope.translation.builtins.get_type(row.type_oid).fields
+    if fields is None:
+        raise unsupported("selecting a field of a record without a named type")
+    base_oid = scope.translation.builtins.get_type(node["resulttype"]).base_oid
+    name = quote_name(fields[node["fieldnum"] - 1])
+    return compose(base_oid, "(", row, f").{name}::{scope.translation.name_type(base_oid)}")
 
 
 def _translate_subscripts(scope: SqlScope, node: Node) -> Value:
@@ -213,5 +226,6 @@ HANDLERS: dict[str, Handler] = {
     "COLLATEEXPR": _translate_collate,
     "ARRAYEXPR": _translate_array,
     "ROWEXPR": _translate_row,
+    "FIELDSELECT": _translate_field,
     "SUBSCRIPTINGREF": _translate_subscripts,
 }

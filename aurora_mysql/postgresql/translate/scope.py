@@ -19,7 +19,6 @@ _SPELLING_FIELDS = frozenset(
      "funcformat", "relabelformat", "coerceformat", "row_format")
 )  # fmt: skip
 _FEATURES = {
-    "FIELDSELECT": "selecting a field of a row value",
     "XMLEXPR": "an XML expression over rows",
     "CURRENTOFEXPR": "WHERE CURRENT OF",
 }

@@ -1,0 +1,409 @@
+"""Replace the statements and expressions of a PL/pgSQL block that use tables by requests to the session.
+
+PostgreSQL checks the original text and interprets the result. This module only follows the block's structure far enough
+to find the embedded SQL, and the variables that are in scope there. The result keeps the numbers of the lines.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from aurora_mysql.postgresql.code.embedded_sql import (
+    QUERY_KEYWORDS,
+    WRITE_KEYWORDS,
+    Names,
+    mark_variables,
+    needs_session,
+    uses_session,
+)
+from aurora_mysql.postgresql.code.requests import Options, Use, write_request
+from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, tokenize
+
+_LIST_ENDS = ("END", "ELSE", "ELSIF", "ELSEIF", "WHEN", "EXCEPTION")
+_WITHOUT_SQL = ("NULL", "GET", "FETCH", "MOVE", "CLOSE", "CALL")
+_RAISE_LEVELS = ("DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION")
+#: Unlike PERFORM, this changes neither FOUND nor ROW_COUNT.
+_ENTER_BLOCK = " IF pg_catalog.mirror_enter_block() THEN END IF;"
+_SET_FOUND = "GET DIAGNOSTICS mirror_count = ROW_COUNT; FOUND := mirror_count > 0"
+
+
+class _InvalidCodeError(Exception):
+    """The block has a syntax error, which PostgreSQL will report."""
+
+
+class _Cursor(NamedTuple):
+    """A cursor was declared with these parameters, and with a query that uses tables."""
+
+    parameters: Sequence[Sequence[Token]]
+    query: Sequence[Token]
+
+
+def rewrite_block(
+    source: str, names: Names, options: Options, session_names: Collection[str], first_calls: Sequence[str] = ()
+) -> str:
+    """Return the body of a function or DO block for the mirror. `names` has the function's own variables."""
+    try:
+        return _Rewriter(source, options, session_names).rewrite(names.add("found"), first_calls)
+    except (_InvalidCodeError, IndexError):
+        return source
+
+
+def write_setting_call(name: str) -> str:
+    """Return the call that makes a custom setting known, so that nested statements get its value."""
+    return f"pg_catalog.mirror_add_setting({quote_literal(name)})"
+
+
+class _Rewriter:
+    def __init__(self, source: str, options: Options, session_names: Collection[str]) -> None:
+        self._source = source
+        self._options = options
+        self._session_names = session_names
+        self._tokens = list(tokenize(source))
+        self._at = 0
+        #: Each edit has a range of the source and its replacement.
+        self._edits: list[tuple[int, int, str]] = []
+        self._cursors: dict[str, _Cursor] = {}
+        #: An earlier statement may have changed the schema, which the mirror that runs the code then lacks.
+        self._may_be_stale = False
+        #: The declarations and statements of a block that must surround the current statement.
+        self._declarations: list[str] = []
+        self._preparations: list[str] = []
+
+    def rewrite(self, names: Names, first_calls: Sequence[str]) -> str:
+        while self._accept("#"):
+            option = self._take()
+            value = self._take()
+            if option.name == "variable_conflict" and value.name in ("use_column", "use_variable"):
+                self._options = self._options._replace(
+                    conflict="use_column" if value.name == "use_column" else "use_variable"
+                )
+        begin = next((token for token in self._tokens if token.keyword == "BEGIN"), self._tokens[0])
+        for call in first_calls:
+            self._insert(begin.end, f" IF {call} THEN END IF;")
+        self._read_block(self._read_label(names))
+        parts: list[str] = []
+        copied = 0
+        for start, end, text in sorted(self._edits, key=lambda edit: edit[:2]):
+            lost_lines = self._source.count("\n", start, end) - text.count("\n")
+            parts += [self._source[copied:start], text, "\n" * lost_lines]
+            copied = end
+        return "".join([*parts, self._source[copied:]])
+
+    # -- tokens -------------------------------------------------------------------------------------------------
+
+    def _peek(self, offset: int = 0) -> str:
+        return self._tokens[self._at + offset].keyword if self._at + offset < len(self._tokens) else ""
+
+    def _take(self) -> Token:
+        self._at += 1
+        return self._tokens[self._at - 1]
+
+    def _accept(self, *keywords: str) -> bool:
+        is_found = self._peek() in keywords
+        self._at += is_found
+        return is_found
+
+    def _expect(self, keyword: str) -> Token:
+        if self._peek() != keyword:
+            raise _InvalidCodeError
+        return self._take()
+
+    def _read_until(self, *keywords: str) -> list[Token]:
+        """Return the tokens before the next of `keywords` that is outside parentheses."""
+        start = self._at
+        depth = 0
+        while depth or self._peek() not in keywords:
+            text = self._take().text
+            depth += (text in ("(", "[")) - (text in (")", "]"))
+        return self._tokens[start : self._at]
+
+    def _get_text(self, tokens: Sequence[Token]) -> str:
+        return self._source[tokens[0].start : tokens[-1].end] if tokens else ""
+
+    def _replace(self, tokens: Sequence[Token], text: str) -> None:
+        self._edits.append((tokens[0].start, tokens[-1].end, text))
+
+    def _insert(self, offset: int, text: str) -> None:
+        self._edits.append((offset, offset, text))
+
+    # -- embedded SQL -------------------------------------------------------------------------------------------
+
+    def _write_request(self, use: Use, sql: str, names: Names) -> str:
+        text, values = mark_variables(sql, list(tokenize(sql)), names)
+        return write_request(self._options._replace(use=use), quote_literal(text), values)
+
+    def _write_text(self, expression: Sequence[Token], names: Names) -> str:
+        """Return an expression whose value may become its text."""
+        text = self._get_text(expression)
+        return self._write_request("value", f"SELECT {text}", names) if uses_session(expression, self._session_names) else text
+
+    def _rewrite_text(self, expression: Sequence[Token], names: Names, cast: str = "") -> None:
+        if uses_session(expression, self._session_names):
+            self._replace(expression, f" {self._write_text(expression, names)}{cast} ")
+
+    def _read_condition(self, names: Names, *ends: str) -> None:
+        self._rewrite_text(self._read_until(*ends), names, "::pg_catalog.bool")
+
+    def _write_value(self, expression: Sequence[Token], names: Names) -> str:
+        """Return an expression with the same type. The value of one that uses tables is fetched before the statement."""
+        text = self._get_text(expression)
+        if not uses_session(expression, self._session_names):
+            return text
+        name = f"mirror_{expression[0].start}"
+        self._declarations.append(f"{name} record;")
+        self._preparations.append(f"EXECUTE {self._write_request('single', f'SELECT {text}', names)} INTO {name};")
+        return f"{name}.value"
+
+    def _rewrite_value(self, expression: Sequence[Token], names: Names) -> None:
+        if uses_session(expression, self._session_names):
+            self._replace(expression, f" {self._write_value(expression, names)} ")
+
+    def _rewrite_query(self, tokens: Sequence[Token], names: Names) -> None:
+        """Rewrite the source of the rows of FOR, OPEN or RETURN QUERY."""
+        if tokens[0].keyword == "EXECUTE":
+            self._rewrite_execute(tokens, "all", names)
+        elif needs_session(tokens, self._session_names):
+            self._replace(tokens, f" EXECUTE {self._write_request('all', self._get_text(tokens), names)} ")
+
+    def _rewrite_execute(self, tokens: Sequence[Token], use: Use, names: Names) -> None:
+        self._may_be_stale = True
+        tokens, target = _remove_into(tokens)
+        text, *using = split_tokens(tokens[1:], "USING")
+        arguments = split_tokens(using[0], ",") if using else []
+        values = [self._write_value(argument, names) for argument in arguments]
+        # The code evaluates the arguments a second time if it keeps its USING clause.
+        may_stay = not any(token.text == "(" for argument in arguments for token in argument)
+        options = self._options._replace(use="first" if target else use, is_dynamic=True, may_stay=may_stay)
+        request = write_request(options, f"({self._write_text(text, names)})::pg_catalog.text", values)
+        clause = f" USING {', '.join(values)}" if values and may_stay else ""
+        last = max([tokens[-1], *target[-1:]], key=lambda token: token.start)
+        self._replace([tokens[0], last], f"EXECUTE {request} {self._get_text(target)}{clause} ")
+
+    def _rewrite_sql(self, tokens: Sequence[Token], names: Names) -> None:
+        keyword = tokens[0].keyword
+        sets_found = keyword in (*QUERY_KEYWORDS, *WRITE_KEYWORDS, "PERFORM")
+        rest, target = _remove_into(tokens) if sets_found or keyword == "EXPLAIN" else (tokens, [])
+        sql = self._get_text(tokens)
+        if target:
+            sql = self._source[tokens[0].start : target[0].start] + self._source[target[-1].end : tokens[-1].end]
+        if keyword == "PERFORM":
+            sql = f"SELECT{sql[len(keyword) :]}"
+            is_needed = self._may_be_stale or uses_session(rest[1:], self._session_names)
+        else:
+            is_needed = needs_session(rest, self._session_names)
+        self._may_be_stale |= keyword in ("CREATE", "ALTER", "DROP")
+        if not is_needed:
+            if keyword == "SET" and (name := find_custom_setting(tokens)):
+                self._preparations.append(f"IF {write_setting_call(name)} THEN END IF;")
+            return
+        use: Use = "first" if target else "discard" if keyword == "PERFORM" else "none"
+        statement = f"EXECUTE {self._write_request(use, sql, names)} {self._get_text(target)}"
+        if sets_found:
+            self._declarations.append("mirror_count pg_catalog.int8;")
+        self._replace(tokens, f"{statement}; {_SET_FOUND}" if sets_found else statement)
+
+    # -- blocks -------------------------------------------------------------------------------------------------
+
+    def _read_label(self, names: Names) -> Names:
+        if (self._peek(), self._peek(1)) != ("<", "<"):
+            return names
+        label = self._tokens[self._at + 2].name
+        self._at += 5
+        return names._replace(labels=names.labels | {label})
+
+    def _read_block(self, names: Names) -> None:
+        outer_cursors = dict(self._cursors)
+        while self._peek() != "BEGIN":
+            if not self._accept("DECLARE"):
+                names = self._read_declaration(names)
+        begin = self._take()
+        # The insertion must precede that of a block around the first statement.
+        position = len(self._edits)
+        self._read_statements(names)
+        if self._accept("EXCEPTION"):
+            self._edits.insert(position, (begin.end, begin.end, _ENTER_BLOCK))
+            while self._accept("WHEN"):
+                self._read_until("THEN")
+                self._take()
+                self._read_statements(names.add("sqlstate", "sqlerrm"))
+        self._expect("END")
+        self._cursors = outer_cursors
+
+    def _read_declaration(self, names: Names) -> Names:
+        name = self._take()
+        self._cursors.pop(name.name, None)
+        declaration = self._read_until(";")
+        self._take()
+        words = [token.keyword for token in declaration]
+        if "CURSOR" in words[:3]:
+            self._read_cursor(name, declaration)
+        elif start := next((at + 1 for at, word in enumerate(words) if word in ("=", "DEFAULT")), 0):
+            self._rewrite_text(declaration[start:], names)
+        return names.add(name.name)
+
+    def _read_cursor(self, name: Token, declaration: Sequence[Token]) -> None:
+        """Turn a cursor whose query uses tables into a variable. The query moves to the statements that open it."""
+        head = min((split_tokens(declaration, word)[0] for word in ("FOR", "IS")), key=len)
+        query = declaration[len(head) + 1 :]
+        if needs_session(query, self._session_names):
+            self._cursors[name.name] = _Cursor(_split_arguments(head), query)
+            self._replace(declaration, "pg_catalog.refcursor")
+
+    def _write_cursor_query(self, cursor: _Cursor, call: Sequence[Token], names: Names) -> str:
+        for at, argument in enumerate(_split_arguments(call)):
+            is_named = self._get_text(argument[1:3]) in (":=", "=>")
+            named = [one for one in cursor.parameters if is_named and one[0].name == argument[0].name]
+            parameter = named[0] if is_named else cursor.parameters[at]
+            value = self._write_text(argument[3:] if is_named else argument, names)
+            self._declarations.append(f"{self._get_text(parameter)} := {value};")
+        names = names.add(*(parameter[0].name for parameter in cursor.parameters))
+        return f"EXECUTE {self._write_request('all', self._get_text(cursor.query), names)}"
+
+    # -- statements ---------------------------------------------------------------------------------------------
+
+    def _read_statements(self, names: Names) -> None:
+        outer = self._declarations, self._preparations
+        while self._peek() not in _LIST_ENDS:
+            self._declarations = []
+            self._preparations = []
+            first = self._tokens[self._at]
+            self._read_statement(self._read_label(names))
+            self._read_until(";")
+            last = self._take()
+            if self._declarations or self._preparations:
+                opening = f" DECLARE {' '.join(self._declarations)} BEGIN {' '.join(self._preparations)} "
+                self._insert(first.start, opening)
+                self._insert(last.end, " END;")
+        self._declarations, self._preparations = outer
+
+    def _read_statement(self, names: Names) -> None:
+        """Read a statement, at least up to its last embedded SQL."""
+        if self._is_assignment():
+            self._read_until("=")
+            self._take()
+            self._rewrite_value(self._read_until(";"), names)
+            return
+        match self._peek():
+            case "DECLARE" | "BEGIN":
+                self._read_block(names)
+            case "IF" | "CASE":
+                self._read_branches(names)
+            case "LOOP" | "WHILE" | "FOR" | "FOREACH":
+                self._read_loop(names)
+            case "EXIT" | "CONTINUE":
+                self._read_until("WHEN", ";")
+                if self._accept("WHEN"):
+                    self._read_condition(names, ";")
+            case "ASSERT":
+                self._take()
+                self._read_condition(names, ",", ";")
+                if self._accept(","):
+                    self._rewrite_text(self._read_until(";"), names)
+            case "RETURN":
+                self._read_return(names)
+            case "RAISE":
+                self._read_raise(names)
+            case "OPEN":
+                self._read_open(names)
+            case "EXECUTE":
+                self._rewrite_execute(self._read_until(";"), "discard", names)
+            case keyword if keyword not in _WITHOUT_SQL:
+                self._rewrite_sql(self._read_until(";"), names)
+
+    def _is_assignment(self) -> bool:
+        return self._peek(1) in ("=", ":", "[", ".")
+
+    def _read_branches(self, names: Names) -> None:
+        has_operand = self._peek() == "CASE" and self._peek(1) != "WHEN"
+        if self._accept("CASE") and has_operand:
+            self._rewrite_value(self._read_until("WHEN"), names)
+        while self._accept("IF", "ELSIF", "ELSEIF", "WHEN"):
+            if has_operand:
+                for value in split_tokens(self._read_until("THEN"), ","):
+                    self._rewrite_value(value, names)
+            else:
+                self._read_condition(names, "THEN")
+            self._take()
+            self._read_statements(names)
+        if self._accept("ELSE"):
+            self._read_statements(names)
+        self._expect("END")
+
+    def _read_loop(self, names: Names) -> None:
+        if self._accept("WHILE"):
+            self._read_condition(names, "LOOP")
+        elif self._accept("FOREACH"):
+            self._read_until("ARRAY")
+            self._take()
+            self._rewrite_value(self._read_until("LOOP"), names)
+        elif self._accept("FOR"):
+            names = self._read_loop_source(names)
+        self._expect("LOOP")
+        self._read_statements(names)
+        self._expect("END")
+
+    def _read_loop_source(self, names: Names) -> Names:
+        variable = self._read_until("IN")[0]
+        self._take()
+        self._accept("REVERSE")
+        source = self._read_until("LOOP")
+        if len(bounds := split_tokens(source, "..")) > 1:
+            for expression in (bounds[0], *split_tokens(bounds[1], "BY")):
+                self._rewrite_text(expression, names)
+        elif cursor := self._cursors.get(source[0].name):
+            self._replace(source, f" {self._write_cursor_query(cursor, source, names)} ")
+            self._declarations.append(f"{variable.text} record;")
+        elif source[0].name not in names.variables or source[0].keyword == "EXECUTE":
+            self._rewrite_query(source, names)
+        return names.add(variable.name)
+
+    def _read_return(self, names: Names) -> None:
+        self._take()
+        if self._accept("QUERY"):
+            self._rewrite_query(self._read_until(";"), names)
+        else:
+            self._accept("NEXT")
+            self._rewrite_value(self._read_until(";"), names)
+
+    def _read_raise(self, names: Names) -> None:
+        self._take()
+        self._accept(*_RAISE_LEVELS)
+        for argument in split_tokens(self._read_until("USING", ";"), ",")[1:]:
+            self._rewrite_text(argument, names)
+        if self._accept("USING"):
+            for option in split_tokens(self._read_until(";"), ","):
+                self._rewrite_text(option[3 if option[1].text == ":" else 2 :], names)
+
+    def _read_open(self, names: Names) -> None:
+        self._take()
+        head = self._read_until("FOR", ";")
+        if self._accept("FOR"):
+            self._rewrite_query(self._read_until(";"), names)
+        elif cursor := self._cursors.get(head[0].name):
+            self._replace(head, f"{head[0].text} SCROLL FOR {self._write_cursor_query(cursor, head, names)}")
+
+
+def find_custom_setting(statement: Sequence[Token]) -> str:
+    """Return the name in a SET statement if it has a dot, and otherwise an empty string."""
+    tokens = statement[2:] if statement[1].keyword in ("LOCAL", "SESSION") else statement[1:]
+    end = next((at for at, token in enumerate(tokens) if token.keyword in ("=", "TO", "FROM")), 0)
+    name = "".join(token.name for token in tokens[:end])
+    return name if "." in name else ""
+
+
+def _remove_into(tokens: Sequence[Token]) -> tuple[Sequence[Token], Sequence[Token]]:
+    """Return a statement's tokens without PL/pgSQL's INTO clause, and that clause."""
+    words = [*(token.keyword for token in tokens), ""]
+    starts = (at for at, word in enumerate(words) if word == "INTO" and words[at - 1] not in ("INSERT", "MERGE", "."))
+    if (start := next(starts, None)) is None:
+        return tokens, []
+    end = start + (3 if words[start + 1] == "STRICT" else 2)
+    while words[end] in (",", "."):
+        end += 2
+    return [*tokens[:start], *tokens[end:]], tokens[start:end]
+
+
+def _split_arguments(call: Sequence[Token]) -> list[list[Token]]:
+    start = next((at for at, token in enumerate(call) if token.text == "("), None)
+    return [] if start is None else split_tokens(call[start + 1 : -1], ",")

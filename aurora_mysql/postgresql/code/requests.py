@@ -1,0 +1,51 @@
+"""Define the request with which rewritten code passes a statement to its session. See `mirror/code.sql`."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from typing import Literal, NamedTuple
+
+from aurora_mysql.postgresql.lexer import quote_literal
+
+#: What the code does with the statement's result:
+#:
+#: - none: it expects no rows. discard: it only counts them. first: it has an INTO clause. all: it reads all rows.
+#: - value: it takes the text of the only value. single: it takes that value with its type, under the name "value".
+#: - cast: it returns the rows from a function in SQL, with the types of that function.
+Use = Literal["none", "discard", "first", "all", "value", "single", "cast"]
+#: PL/pgSQL's names for what happens if a name is both a column and a variable.
+Conflict = Literal["error", "use_column", "use_variable"]
+#: A part of a statement that may be the variable with this number. Only its analysis shows whether it is.
+VARIABLE = re.compile(r"/\*<(\d+)\*/(.*?)/\*>\*/", re.DOTALL)
+
+
+class Options(NamedTuple):
+    """The options say how the session runs a statement of code.
+
+    Attributes:
+        is_read_only: the function is STABLE or IMMUTABLE.
+        is_dynamic: the text comes from EXECUTE, so it has parameters instead of variables.
+        may_stay: the code can run the text by itself, if that needs no session.
+        result_types: the types for the use "cast".
+        definer_function: if set, the session ignores the text, and calls the function with this identity as its definer.
+    """
+
+    use: Use = "none"
+    conflict: Conflict = "error"
+    is_read_only: bool = False
+    is_dynamic: bool = False
+    may_stay: bool = False
+    result_types: Sequence[str] = ()
+    definer_function: str = ""
+
+
+def mark_variable(number: int, text: str) -> str:
+    return f"/*<{number}*/{text}/*>*/"
+
+
+def write_request(options: Options, text: str, values: Sequence[str]) -> str:
+    """Return the call that runs a statement. `text` and `values` are expressions of the code."""
+    arguments = ", ".join(f"pg_catalog.mirror_value({value})" for value in values)
+    return f"pg_catalog.mirror_run({quote_literal(json.dumps(options))}, {text}, ARRAY[{arguments}]::pg_catalog.text[])"

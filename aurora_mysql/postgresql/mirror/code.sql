@@ -1,0 +1,137 @@
+-- The part of the template that users' rewritten code calls. See the package `code`, and code_run.py.
+
+CREATE SCHEMA pg_triggers;
+GRANT USAGE ON SCHEMA pg_triggers TO PUBLIC;
+
+-- PostgreSQL can't list the settings that users have invented, so their names are collected in another setting.
+ALTER FUNCTION set_config RENAME TO mirror_set_config;
+CREATE FUNCTION mirror_add_setting(name text) RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE known text[] := pg_catalog.string_to_array(pg_catalog.current_setting('endpoint.settings', true), ',');
+BEGIN
+    IF name LIKE '%.%' AND name NOT LIKE 'endpoint.%' AND NOT coalesce(name = ANY (known), false) THEN
+        PERFORM pg_catalog.mirror_set_config('endpoint.settings', pg_catalog.array_to_string(known || name, ','), false);
+    END IF;
+    RETURN true;
+END $$;
+CREATE FUNCTION set_config(setting_name text, new_value text, is_local bool) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE result text := pg_catalog.mirror_set_config(setting_name, new_value, is_local);
+BEGIN
+    RETURN CASE WHEN pg_catalog.mirror_add_setting(pg_catalog.lower(setting_name)) THEN result END;
+END $$;
+
+-- Returns the settings that a statement of the code inherits.
+CREATE FUNCTION mirror_export_settings() RETURNS text STABLE LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN pg_catalog.json_object_agg(name, pg_catalog.current_setting(name, true)) FROM pg_catalog.unnest(
+        '{search_path,TimeZone,DateStyle,IntervalStyle,check_function_bodies,client_min_messages,endpoint.settings}'
+        || pg_catalog.string_to_array(pg_catalog.current_setting('endpoint.settings', true), ',')) name;
+END $$;
+
+CREATE FUNCTION mirror_value(value anycompatible) RETURNS text STABLE LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN pg_catalog.json_build_array(pg_catalog.format_type(pg_catalog.pg_typeof(value), -1),
+        CASE WHEN pg_catalog.num_nulls(value) = 0 THEN pg_catalog.concat(value) END);
+END $$;
+
+-- Has the session run a statement, and returns a value or a query for its result. The reply also has the settings
+-- that the statement has changed.
+CREATE FUNCTION mirror_run(options text, sql text, variables text[]) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE reply jsonb := pg_catalog.mirror_call(VARIADIC ARRAY['run', options, sql, pg_catalog.mirror_export_settings()] || variables);
+BEGIN
+    IF reply->1 <> '{}' THEN
+        PERFORM pg_catalog.mirror_set_config(key, value, true) FROM pg_catalog.jsonb_each_text(reply->1);
+    END IF;
+    RETURN reply->>0;
+END $$;
+
+CREATE FUNCTION mirror_query(sql text) RETURNS SETOF record LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY EXECUTE sql;
+END $$;
+
+CREATE FUNCTION mirror_enter_block() RETURNS bool LANGUAGE sql
+RETURN mirror_set_config('endpoint.is_new_block', 'on', true) IS NULL;
+
+-- Counts the uses of the mirror's empty tables. Unlike their locks, this includes blocks that were rolled back.
+CREATE FUNCTION mirror_count_uses() RETURNS bigint LANGUAGE sql
+RETURN (
+    SELECT coalesce(sum(pg_stat_get_xact_numscans(oid) + pg_stat_get_xact_tuples_inserted(oid)), 0) FROM pg_class
+    WHERE oid >= 16384 AND mirror_is_user_schema(relnamespace));
+
+-- Ends a request that may have run users' code. Code that could not be rewritten must not have used a table.
+CREATE FUNCTION mirror_finish(earlier_uses bigint) RETURNS text SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (CASE WHEN earlier_uses IS NOT NULL THEN mirror_count_uses() > earlier_uses END) OR EXISTS (
+        SELECT FROM pg_locks LEFT JOIN pg_class c ON c.oid = relation
+        WHERE pid = pg_backend_pid() AND relation >= 16384 AND coalesce(mirror_is_user_schema(relnamespace), true)
+            AND NOT (coalesce(relkind, 'r') IN ('S', 'v', 'c') AND mode = 'AccessShareLock'))
+    THEN
+        RAISE feature_not_supported USING MESSAGE = 'this use of tables in a function is not supported',
+            HINT = 'Write the body of a function in SQL as a string, not with BEGIN ATOMIC or RETURN.';
+    END IF;
+    RETURN current_setting('endpoint.step', true);
+END $$;
+
+-- Returns the body of a function as its author wrote it. A client's query calls this instead of reading the column.
+CREATE FUNCTION prosrc(body text) RETURNS text IMMUTABLE STRICT LANGUAGE sql
+RETURN coalesce(convert_from(decode(substring(body FROM '^/\*mirror:([A-Za-z0-9+/=]*)\*/'), 'base64'), 'UTF8'), body);
+
+ALTER FUNCTION pg_get_functiondef RENAME TO mirror_pg_get_functiondef;
+CREATE FUNCTION pg_get_functiondef(oid) RETURNS text STABLE STRICT LANGUAGE plpgsql AS $$
+DECLARE
+    definition text := pg_catalog.mirror_pg_get_functiondef($1);
+    routine record := (SELECT p FROM (SELECT prosrc, prokind FROM pg_catalog.pg_proc WHERE oid = $1) p);
+    body text;
+    tag text;
+BEGIN
+    IF definition IS NULL OR routine.prosrc NOT LIKE '/*mirror:%' THEN RETURN definition; END IF;
+    body := pg_catalog.prosrc(routine.prosrc);
+    tag := CASE routine.prokind WHEN 'p' THEN '$procedure' ELSE '$function' END;
+    WHILE pg_catalog.strpos(body, tag) > 0 LOOP tag := tag || 'x'; END LOOP;
+    definition := pg_catalog.left(definition, pg_catalog.strpos(definition, routine.prosrc) - 1);
+    RETURN pg_catalog.regexp_replace(definition, '\$\w+\$\Z', '') || tag || '$' || body || tag || E'$\n';
+END $$;
+
+DO $$
+BEGIN
+    EXECUTE 'CREATE OR REPLACE VIEW information_schema.routines AS '
+        || replace(pg_get_viewdef('information_schema.routines'), 'p.prosrc', 'prosrc(p.prosrc)');
+END $$;
+
+-- These take the place of the trigger functions that PostgreSQL has in C.
+DO $do$
+DECLARE
+    parameters text := 'new anyelement, old anyelement, tg_name name, tg_when text, tg_level text, tg_op text, tg_relid oid,
+        tg_relname name, tg_table_name name, tg_table_schema name, tg_nargs integer, tg_argv text[]';
+    search text := $$
+        DECLARE
+            fields jsonb := to_jsonb(new);
+            words tsvector := '';
+            name text;
+        BEGIN
+            FOREACH name IN ARRAY tg_argv LOOP
+                IF NOT fields ? name AND name <> tg_argv[1] THEN
+                    RAISE undefined_column USING MESSAGE = format('column "%%s" does not exist', name);
+                END IF;
+            END LOOP;
+            IF tg_op = 'UPDATE' AND NOT EXISTS (
+                SELECT FROM unnest(tg_argv[2:]) source WHERE fields->source <> to_jsonb(old)->source) THEN RETURN new;
+            END IF;
+            FOREACH name IN ARRAY tg_argv[2:] LOOP
+                words := words || to_tsvector((%s)::regconfig, coalesce(fields->>name, ''));
+            END LOOP;
+            RETURN jsonb_populate_record(new, jsonb_build_object(tg_argv[0], words::text));
+        END $$;
+    original record;
+BEGIN
+    FOR original IN VALUES
+        ('suppress_redundant_updates_trigger', 'BEGIN IF new *= old THEN RETURN NULL; END IF; RETURN new; END'),
+        ('tsvector_update_trigger', format(search, 'tg_argv[1]')),
+        ('tsvector_update_trigger_column', format(search, 'fields->>tg_argv[1]'))
+    LOOP
+        EXECUTE format(
+            'CREATE FUNCTION pg_triggers.%I(%s) RETURNS anyelement LANGUAGE plpgsql AS %L',
+            original.column1, parameters, original.column2);
+    END LOOP;
+END $do$;

@@ -1,0 +1,78 @@
+"""Call the functions of a select list after DuckDB has finished the query, so that they can run statements."""
+
+from __future__ import annotations
+
+from aurora_mysql.postgresql import types
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing
+from typing import Any, Self
+
+from aurora_mysql.engine.transaction.write_input import RowCollector, read_batches
+from aurora_mysql.postgresql.mirror.builtins import Builtins
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.evaluator import Evaluator, make_input
+from aurora_mysql.postgresql.query.runner import Query
+from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
+from aurora_mysql.postgresql.translate.scope import identify
+from aurora_mysql.postgresql.tree import ARRAY, SCALAR, Node, get_type, walk
+
+#: The field with the type of each kind of node that reads rows.
+_INPUT_TYPES = {"VAR": "vartype", "AGGREF": "aggtype", "WINDOWFUNC": "wintype"}
+
+
+class LateCalls:
+    """DuckDB computes the parts of the select list that read rows, and the mirror then computes the list from those."""
+
+    def __init__(self, statement: Statement, tree: Node, builtins: Builtins) -> None:
+        self._builtins = builtins
+        self._inputs: list[Node] = []
+        targets = tree["targetList"]
+        keys = [target for target in targets if target["ressortgroupref"]]
+        self._keys = {identify(target["expr"]) for target in keys}
+        nodes = [self._replace_inputs(target["expr"]) for target in targets if not target["resjunk"]]
+        inputs = [{"node": "TARGETENTRY", "expr": node, "ressortgroupref": 0, "resjunk": False} for node in self._inputs]
+        self._query = Query(statement, {**tree, "targetList": [*inputs, *({**key, "resjunk": True} for key in keys)]})
+        self._evaluator = Evaluator(statement, nodes)
+
+    @classmethod
+    def try_build(cls, statement: Statement, builtins: Builtins) -> Self | None:
+        """Return None unless the select list may use tables, and nothing else needs its values."""
+        tree = statement.tree
+        assert tree is not None
+        calling = [target for target in tree["targetList"] or () if may_use_tables(target, builtins)]
+        is_needed_earlier = tree["hasTargetSRFs"] or any(target["ressortgroupref"] for target in calling)
+        return cls(statement, tree, builtins) if calling and not is_needed_earlier else None
+
+    def _replace_inputs(self, item: Any) -> Any:
+        if isinstance(item, list):
+            return list(map(self._replace_inputs, item))
+        if not isinstance(item, dict):
+            return item
+        kind = item["node"]
+        if kind in (*_INPUT_TYPES, "SUBLINK") or (kind != "CONST" and identify(item) in self._keys):
+            self._inputs.append(item)
+            return make_input(len(self._inputs), item[_INPUT_TYPES[kind]] if kind in _INPUT_TYPES else self._get_type(item))
+        return {name: self._replace_inputs(value) for name, value in item.items()}
+
+    def _get_type(self, node: Node) -> int:
+        if node["node"] != "SUBLINK":
+            return get_type(node)
+        if node["subLinkType"] not in (SCALAR, ARRAY):
+            return types.BOOL
+        first = node["subselect"]["targetList"][0]["expr"]
+        own = first[_INPUT_TYPES[first["node"]]] if first["node"] in _INPUT_TYPES else self._get_type(first)
+        return own if node["subLinkType"] == SCALAR else self._builtins.get_type(own).array_oid or own
+
+    async def encode(self, session: Session, params: Parameters, formats: Sequence[int]) -> AsyncIterator[RowBatch]:
+        collector = RowCollector(session.executor.engine)
+        async with aclosing(await self._query.fetch(session, params)) as batches:
+            async for batch in batches:
+                await collector.add([(*row, None) for row in batch])  # A row without values can't be spooled.
+        async for rows in read_batches(await collector.finish()):
+            texts = [[row[number - 1] for _, number in self._evaluator.inputs] for row in rows]
+            yield await self._evaluator.encode(session, params, texts, formats)
+
+
+def may_use_tables(root: object, builtins: Builtins) -> bool:
+    functions = (builtins.functions.get(node["funcid"]) for node in walk(root) if "funcid" in node)
+    return any(function is not None and function.may_use_tables for function in functions)
