@@ -42,6 +42,7 @@ def encode_rules(mode: RowsMode, table: Table, catalog: Catalog) -> bytes:
     if checks or any(column.generated for column in table.columns):
         found += [*checks, *map(fingerprint_column, table.columns)]
     found += [fingerprint_postgresql_type(table, column, catalog) for column in table.columns if column.postgresql]
+    found += [fingerprint_postgresql_rules(table)] if table.has_postgresql_rules else []
     return _format_comment(mode, found)
 
 
@@ -90,6 +91,17 @@ def fingerprint_postgresql_type(table: Table, column: Column, catalog: Catalog) 
     domain = catalog.objects.get((table.database, "DOMAIN", declared.type_name))
     definition = enumeration.labels if enumeration else domain.statements[:1] if domain else ()
     return _hash("type", column.name, declared.type_name, declared.base_name, definition)
+
+
+def fingerprint_postgresql_rules(table: Table) -> bytes:
+    computed = [
+        (one.name, one.postgresql.generated, repr(one.postgresql.key)) for one in table.columns if one.postgresql
+    ]
+    return _hash(
+        "rules",
+        [check.expression for check in table.postgresql.checks],
+        [one for one in computed if one[1:] != ("", "None")],
+    )
 
 
 def _hash(*fields: object) -> bytes:

@@ -316,7 +316,9 @@ class Table:
     def has_postgresql_rules(self) -> bool:
         """True if only the PostgreSQL endpoint can check or compute the table's rows."""
         declared = (column.postgresql for column in self.columns)
-        return bool(self.postgresql.checks) or any(one and (one.generated or one.key) for one in declared)
+        return bool(self.postgresql.checks or self.postgresql.query) or any(
+            one and (one.generated or one.key) for one in declared
+        )
 
     @cached_property
     def has_sequence(self) -> bool:

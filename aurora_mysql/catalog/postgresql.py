@@ -59,6 +59,7 @@ class PostgresqlColumn:
         has_sequence: the AUTO_INCREMENT counter is a sequence, which the ids that PostgreSQL clients store don't move.
         needs_value: the type is a domain that rejects NULL or has a default.
         generated: the expression of a generated column that the endpoint computes.
+        key: set for a column that only serves a unique index, and that PostgreSQL's clients don't see.
     """
 
     type_name: str = ""
@@ -79,6 +80,10 @@ class PostgresqlTrigger:
     events: tuple[str, ...]
     action: str
     is_enabled: bool = True
+
+    @property
+    def is_constraint(self) -> bool:
+        return self.action.startswith(("DEFERRABLE ", "NOT DEFERRABLE "))
 
 
 @dataclass(frozen=True, slots=True)

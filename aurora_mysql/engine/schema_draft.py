@@ -266,6 +266,10 @@ class SchemaDraft:
         for kind in DELTA_KINDS:
             for key, definition in getattr(delta, kind).items():
                 before, current = getattr(original, kind)[key], getattr(catalog, kind).get(key)
+                if kind == "grants":
+                    if current is not before or key[:2] not in catalog.users:
+                        raise mysql_error(ER.TABLE_DEF_CHANGED)
+                    continue
                 if definition is not None and key[0] not in catalog.databases:
                     raise mysql_error(ER.BAD_DB_ERROR, key[0])
                 if before is None and definition is not None and (current is not None or key in catalog.views):

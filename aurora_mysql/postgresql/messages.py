@@ -135,7 +135,11 @@ def encode_parse(sql: str, types: Sequence[int] = (), name: str = "") -> bytes:
 
 
 def encode_bind(
-    values: Sequence[bytes | None], formats: Sequence[int] = (), result_formats: Sequence[int] = (), portal: str = "", statement: str = ""
+    values: Sequence[bytes | None],
+    formats: Sequence[int] = (),
+    result_formats: Sequence[int] = (),
+    portal: str = "",
+    statement: str = "",
 ) -> bytes:
     parameters = encode_ints(formats, 2) + _encode_values(values)
     return encode(b"B", encode_string(portal) + encode_string(statement) + parameters + encode_ints(result_formats, 2))

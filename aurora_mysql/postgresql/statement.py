@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractAsyncContextManager
-from aurora_mysql.redo.record import Row
 import datetime as dt
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, contextmanager
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import NamedTuple, Protocol, runtime_checkable
+from typing import NamedTuple, Protocol, TypedDict, Unpack, runtime_checkable
 
-from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.postgresql.lexer import Token, tokenize
@@ -20,7 +19,8 @@ from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.paging import Paging
 from aurora_mysql.postgresql.sequences import SessionSequences
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import RTE_SUBQUERY, Node, walk
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
@@ -47,6 +47,15 @@ class Statement:
     schema: MirrorSchema
     view_text: str = ""
     type_names: Sequence[str] | None = None
+
+    def embed_query(self, entry: Node, query: Node, sql: str) -> None:
+        """Turn a range table entry into a subquery, whose tree has the text `sql`."""
+        offset = len(self.sql.encode()) + len(self.view_text.encode()) + 1
+        for node in walk(query):
+            if node.get("location", -1) >= 0:
+                node["location"] += offset
+        self.view_text += f";{sql}"
+        entry.update(rtekind=RTE_SUBQUERY, subquery=query)
 
     @cached_property
     def source(self) -> bytes:
@@ -128,11 +137,56 @@ class WriteContext:
         transition_tables: the query and the JSON parameter of each, for the statements of the running trigger.
         postponed: if set, a write adds its AFTER triggers here, because they fire at the end of the whole statement.
         changes: the old and new rows that writes have stored, for the ids of the tables in this mapping.
+        busy_tables: a running statement is writing these tables, so their definitions must stay.
+        is_in_query: a query is calling a function, perhaps not once for each row, so that function must not write.
+        is_refresh: the write may change a materialized view.
     """
 
     transition_tables: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     postponed: list[Callable[[], Awaitable[None]]] | None = None
     changes: Mapping[int, list[tuple[Row, Row]]] = field(default_factory=dict)
+    busy_tables: tuple[Table, ...] = ()
+    is_in_query: bool = False
+    is_refresh: bool = False
+
+
+class _Changes(TypedDict, total=False):
+    transition_tables: Mapping[str, tuple[str, str]]
+    postponed: list[Callable[[], Awaitable[None]]] | None
+    changes: Mapping[int, list[tuple[Row, Row]]]
+    busy_tables: tuple[Table, ...]
+    is_in_query: bool
+    is_refresh: bool
+
+
+@contextmanager
+def change_write_context(session: Session, **changes: Unpack[_Changes]) -> Iterator[None]:
+    outer = session.write_context
+    session.write_context = replace(outer, **changes)
+    try:
+        yield
+    finally:
+        session.write_context = outer
+
+
+class DeferredTrigger(NamedTuple):
+    """A constraint trigger has rows for which it fires at the commit, unless SET CONSTRAINTS says otherwise."""
+
+    table: Table
+    name: str
+    is_initially_deferred: bool
+    fire: Callable[[], Awaitable[None]]
+
+
+class Transaction(Protocol):
+    """Plans use this part of the session's transaction."""
+
+    deferred_triggers: list[DeferredTrigger]
+
+    def defers(self, trigger: DeferredTrigger) -> bool: ...
+
+    def record_reads(self, needs: Needs) -> None:
+        """Note the tables that a statement reads, if the transaction is SERIALIZABLE."""
 
 
 class Session(Protocol):
@@ -152,6 +206,9 @@ class Session(Protocol):
 
     @property
     def mirrors(self) -> Mirrors: ...
+
+    @property
+    def transaction(self) -> Transaction: ...
 
     @property
     def catalog(self) -> Catalog:

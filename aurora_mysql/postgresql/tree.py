@@ -11,7 +11,7 @@ from typing import Any
 #: integers, booleans, strings or None. A constant's "constvalue" is the datum's bytes.
 Node = dict[str, Any]
 
-SELECT, UPDATE, INSERT, DELETE = 1, 2, 3, 4
+SELECT, UPDATE, INSERT, DELETE, MERGE, UTILITY = 1, 2, 3, 4, 5, 6
 #: RTEKind.
 RTE_RELATION, RTE_SUBQUERY, RTE_FUNCTION, RTE_VALUES, RTE_CTE = 0, 1, 3, 5, 6
 #: SubLinkType.

@@ -36,4 +36,3 @@ def decode_precision(typmod: int) -> tuple[int, int] | None:
         return None
     packed = typmod - HEADER_BYTES
     return packed >> 16, ((packed & 0x7FF) ^ 0x400) - 0x400
-RECORD_ARRAY = 2287

@@ -257,11 +257,11 @@ def test_a_new_name_does_not_skip_a_deferred_check(pg, change):
     assert pg.execute("TABLE p").fetchall() == [(1,)]
 
 
-def test_a_key_limits_each_value(pg):
+def test_a_primary_key_limits_each_value(pg):
     pg.execute("CREATE TABLE t (k text PRIMARY KEY, v text)")
     pg.execute("INSERT INTO t VALUES (repeat('é', 768), repeat('v', 769))")
     assert run_statement(pg, "INSERT INTO t VALUES (repeat('a', 768) || ' ')") == "54000"
-    assert run_statement(pg, "ALTER TABLE t ADD UNIQUE (v)") == "54000"
+    assert run_statement(pg, "ALTER TABLE t DROP k, ADD PRIMARY KEY (v)") == "54000"
 
 
 def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
@@ -285,44 +285,13 @@ def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
             cursor.execute(sql)
     assert cursor.execute("UPDATE w SET n = 2") == 1
     pg.execute("ALTER TABLE w ADD empty int")
-    assert run_statement(pg, "ALTER TABLE w ALTER empty TYPE d") == "0A000"
+    assert run_statement(pg, "ALTER TABLE w ALTER empty TYPE d") == "23514"
     row = pg.execute("UPDATE s.t SET a = '{1}' RETURNING u, e::text, j::text, z::text").fetchone()
     assert (row[0].version, *row[1:]) == (4, "a", "[ 1]", "2100-01-01 00:00:00+00")
     cursor.execute("ALTER TABLE `s.t` RENAME COLUMN a TO b, MODIFY e varchar(9)")
     cursor.execute("SELECT b FROM `s.t`")
     assert cursor.fetchall() == (("{1}",),)
     assert pg.execute("SELECT b, e FROM s.t").fetchall() == [([1], "a")]
-
-
-@pytest.fixture(scope="module")
-def database_with_code(endpoint):
-    with endpoint.use_new_database() as name, endpoint.connect(name) as pg:
-        pg.execute("""
-            CREATE TABLE t (a bigint); INSERT INTO t VALUES (1); CREATE TABLE u (a bigint);
-            CREATE FUNCTION size() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM t';
-            CREATE FUNCTION wipe() RETURNS void LANGUAGE plpgsql AS 'BEGIN DROP TABLE t; END';
-            CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.a := count(*) FROM u; RETURN NEW; END';
-            CREATE TRIGGER f BEFORE INSERT ON u FOR EACH ROW EXECUTE FUNCTION f()""")
-        yield name
-
-
-@pytest.mark.parametrize(
-    "sql",
-    [
-        "SELECT size()",
-        pytest.param("SELECT size() FROM t", marks=pytest.mark.exhaustive),
-        pytest.param("INSERT INTO t VALUES (size())", marks=pytest.mark.exhaustive),
-        "INSERT INTO u VALUES (1)",
-        "SELECT wipe()",
-        "DO $$ BEGIN IF NOT EXISTS (SELECT FROM t) THEN DROP TABLE t; END IF; END $$",
-        "DO $$ BEGIN CREATE TABLE v (a int); INSERT INTO v VALUES (1); END $$",
-        "DO $$ BEGIN ALTER TABLE t ENABLE ROW LEVEL SECURITY; END $$",
-    ],
-)
-def test_code_that_uses_tables_is_refused(endpoint, database_with_code, sql):
-    with endpoint.connect(database_with_code) as pg:
-        assert run_statement(pg, sql) == "0A000"
-        assert pg.execute("SELECT * FROM t").fetchall() == [(1,)]
 
 
 def test_objects_follow_the_accounts_privileges(endpoint, database, pg, mysql):

@@ -86,7 +86,7 @@ def test_results_of_many_batches_keep_their_order(servers):
     [
         "SELECT ctid FROM t",
         "SELECT (SELECT id FROM u ORDER BY id LIMIT 1 OFFSET t.id) FROM t",
-        "SELECT pg_advisory_lock(id) FROM t",
+        "SELECT id FROM t WHERE pg_try_advisory_lock(id)",
         "SELECT * FROM (TABLE t) s FOR UPDATE",
         "SELECT * FROM t TABLESAMPLE SYSTEM (50)",
         "SELECT relname FROM t, pg_class",

@@ -175,10 +175,10 @@ def test_a_cancel_request_never_reaches_the_next_statement(pg, mysql):
 def test_refused_statements_have_a_hint(pg):
     pg.execute("CREATE TABLE t (id int PRIMARY KEY)")
     for sql in (
-        *("CHECKPOINT", "GRANT SELECT ON t TO public", "SELECT 1 INTO u", "SET DateStyle = German"),
+        *("CHECKPOINT", "GRANT SELECT ON t TO public", "SET DateStyle = German"),
         *(
             "SELECT set_config('bytea_output', 'escape', false)",
-            "WITH d AS (DELETE FROM t RETURNING 1) SELECT FROM t, d",
+            "DO $$ BEGIN COMMIT; END $$",
         ),
         *("SET client_encoding = LATIN1", "SET ROLE x", "CHECKPOINT"),
     ):

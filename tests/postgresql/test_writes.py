@@ -143,7 +143,6 @@ def test_mysql_triggers_collations_and_generated_columns(pg, mysql):
         "UPDATE t SET n = 1 RETURNING (SELECT max(n) FROM t)": "0A000",
         "SELECT flag FROM t WHERE name = 'Ann'": "22003",
         "DELETE FROM t": "P0001",
-        "BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM t": "0A000",
     }.items():
         assert observe(pg, sql)[0] == sqlstate, sql
 

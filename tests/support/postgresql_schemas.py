@@ -58,7 +58,7 @@ def survey_application(folder: Path, ours: Server, theirs: Server, *, stops_at_e
     with (
         ours.use_new_database() as own_name,
         theirs.use_new_database() as other_name,
-        ours.connect(own_name, prepare_threshold=None) as own,
+        ours.connect(own_name, prepare_threshold=None, options="-c statement_timeout=60s") as own,
         theirs.connect(other_name, prepare_threshold=None) as other,
     ):
         for path in sorted(folder.glob("*.sql")):

@@ -174,6 +174,7 @@ class String:
     LIKE_ESCAPE = Opcode(string="like_escape")
     LIKE_PREFIX = Opcode(string="like_prefix")
     ASCII = Opcode(string="ascii")
+    SHA2 = Opcode(string="sha2")
     HEX = Opcode(string="hex")
     UNHEX = Opcode(string="unhex")
     LIMIT_LENGTH = Opcode(string="limit_length")

@@ -9,8 +9,8 @@ from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, make_codec
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.evaluator import Evaluator, TextRows, make_input
-from aurora_mysql.postgresql.statement import Session
-from aurora_mysql.postgresql.translate.expressions import has_effects
+from aurora_mysql.postgresql.query.late_calls import may_use_tables
+from aurora_mysql.postgresql.statement import Session, change_write_context
 from aurora_mysql.postgresql.tree import Node, get_type, walk
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.calls import PythonCall
@@ -52,8 +52,6 @@ class MirrorValues:
             return make_input(len(self.inputs), value.type.oid)
         if item.get("funcretset") or kind in ("GROUPINGFUNC", "WINDOWFUNC"):
             raise NeedsDuckDB
-        if "funcid" in item and has_effects(self._scope.binding.builtins.get_function(item["funcid"])):
-            raise NeedsDuckDB
         own = _OWN_OPERANDS.get(kind) if item.get("arg") else None
         return {name: self._replace_inputs(one, has_operand=has_operand or name == own) for name, one in item.items()}
 
@@ -75,24 +73,27 @@ class MirrorValues:
 
 
 def ask_mirror(scope: RowScope, node: Node) -> Bound:
-    """Bind an expression whose value the program requests for each row. It must have no effects."""
+    """Bind an expression whose value the program requests for each row. A function in it may read tables, but not write."""
     if node["node"] in _INPUT_NODES or node.get("paramkind"):
         raise NeedsDuckDB
     binding = scope.binding
     own, values = binding.find_type(get_type(node)), MirrorValues(scope, [node])
     functions = (binding.builtins.functions.get(one["funcid"]) for one in walk(values.nodes) if "funcid" in one)
-    if any(function is None or function.is_volatile for function in functions):
+    if any(function is None or (function.is_volatile and not function.may_use_tables) for function in functions):
         raise NeedsDuckDB
+    uses_tables = may_use_tables(values.nodes, binding.builtins)
     codec = make_codec([{"one": own.describe(is_printed=False)}])
 
     async def compute(run: Run, *arguments: Value) -> Value:
         inputs = run.params
         assert isinstance(inputs, Inputs)
         if (rows := values.format([arguments])) is not None:
-            (texts,) = await values.evaluator.evaluate(inputs.session, inputs.params, rows)
+            with change_write_context(inputs.session, is_in_query=True):
+                (texts,) = await values.evaluator.evaluate(inputs.session, inputs.params, rows)
             if (result := codec.decode(texts)) is not None:
                 return result[0]
         raise RestartInDuckDB
 
     operands = tuple(one.expr for one in values.inputs)
-    return Bound(PythonCall(own.sql_type, operands, function=PythonFunction(compute, may_wait=True)), own)
+    function = PythonFunction(compute, may_wait=True, runs_query=uses_tables, is_required=uses_tables)
+    return Bound(PythonCall(own.sql_type, operands, function=function), own)

@@ -181,7 +181,11 @@ def mark_variables(source: str, tokens: Sequence[Token], names: Names) -> tuple[
             end += 1
             value = f"pg_catalog.{tokens[start].name}({value})"
             text = f"{tokens[start].name}({text})"
-        parts += [source[copied : tokens[start].start], mark_variable(values.setdefault(value, len(values)), text), alias]
+        parts += [
+            source[copied : tokens[start].start],
+            mark_variable(values.setdefault(value, len(values)), text),
+            alias,
+        ]
         copied = tokens[end - 1].end
     return "".join([*parts, source[copied : tokens[-1].end]]), list(values)
 

@@ -136,7 +136,11 @@ class _Rewriter:
     def _write_text(self, expression: Sequence[Token], names: Names) -> str:
         """Return an expression whose value may become its text."""
         text = self._get_text(expression)
-        return self._write_request("value", f"SELECT {text}", names) if uses_session(expression, self._session_names) else text
+        return (
+            self._write_request("value", f"SELECT {text}", names)
+            if uses_session(expression, self._session_names)
+            else text
+        )
 
     def _rewrite_text(self, expression: Sequence[Token], names: Names, cast: str = "") -> None:
         if uses_session(expression, self._session_names):

@@ -140,9 +140,26 @@ def _read_parameters(definition: str, tokens: Sequence[Token], usual_mode: str) 
     return parameters
 
 
+def show_original_bodies(sql: str) -> str:
+    """Return a query of the catalogs that reads the bodies of routines as their authors wrote them."""
+    if "prosrc" not in sql.lower():
+        return sql
+    tokens = list(tokenize(sql))
+    is_rewritten = "pg_catalog.prosrc(" in sql
+    if is_rewritten or tokens[0].keyword not in ("SELECT", "WITH") or all(token.name != "pg_proc" for token in tokens):
+        return sql
+    for at, token in reversed(list(enumerate(tokens))):
+        if token.kind in ("word", "quoted") and token.name == "prosrc" and tokens[at - 1].keyword != "AS":
+            while tokens[at - 1].text == ".":
+                at -= 2
+            sql = f"{sql[: tokens[at].start]}pg_catalog.prosrc({sql[tokens[at].start : token.end]}){sql[token.end :]}"
+    return sql
+
+
 def reads_mirror_tables(definition: str) -> bool:
     """Return True for a routine that may use tables, but whose body is parsed SQL, which can't be rewritten."""
-    return read_routine(definition).body is None and uses_session(list(tokenize(definition)), ())
+    has_string = definition.rstrip().endswith("$")
+    return not has_string and read_routine(definition).body is None and uses_session(list(tokenize(definition)), ())
 
 
 def define_routine(definition: str, identity: str, session_names: Collection[str], *, is_own: bool) -> str:
@@ -178,11 +195,13 @@ def _rewrite_body(routine: Routine, variables: Sequence[str], session_names: Col
     calls = list(map(write_setting_call, custom))
     if routine.is_definer:
         routine = replace(routine, body=_replace_session_user(routine.body))
-        assert routine.body is not None
     if routine.language == "plpgsql":
+        assert routine.body is not None
         return rewrite_block(routine.body, names, options, session_names, calls)
     inputs = frozenset(one.name.name for one in routine.arguments if one.name)
-    body = _rewrite_sql(routine, names._replace(variables=inputs), options._replace(conflict="use_column"), session_names)
+    body = _rewrite_sql(
+        routine, names._replace(variables=inputs), options._replace(conflict="use_column"), session_names
+    )
     return "".join([*(f"SELECT {call};" for call in calls), body])
 
 

@@ -21,6 +21,7 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Outcome, Session
+from aurora_mysql.postgresql.write.events import use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.inserter import Inserter
 from aurora_mysql.postgresql.write.target import Target
@@ -41,14 +42,18 @@ class LoadPlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "COPY FROM", self._needs)
-        return Outcome(f"COPY {await run_write(session, self._scope.statement.schema, partial(self._load, session))}")
+        with use_table(session, self._target.table):
+            inserter = await run_write(session, self._scope.statement.schema, partial(self._load, session))
+        await inserter.fire_after()
+        return Outcome(f"COPY {inserter.affected}")
 
-    async def _load(self, session: Session, tx: Transaction) -> int:
+    async def _load(self, session: Session, tx: Transaction) -> Inserter:
         await lock_table(tx, self._target.table, "IX")  # a stale plan must be noticed before the client sends data
+        inserter = Inserter(session, tx, self._target, self._codecs)
+        await inserter.begin()
         session.client.send(encode_response(b"G", self._copy))
         await session.client.flush()
         reader = BinaryReader(self._copy) if self._copy.format == "binary" else LineReader(self._copy)
-        inserter = Inserter(session, tx, self._target, self._codecs)
         data, is_last, line = b"", False, 1 + self._copy.has_header
         while not is_last:
             data, is_last = await _receive_chunk(session, data)
@@ -61,7 +66,7 @@ class LoadPlan:
             await inserter.add_columns(columns, len(rows))
             line += len(rows)
         await inserter.finish()
-        return inserter.affected
+        return inserter
 
     async def _read_column(self, session: Session, rows: list[Parameters], at: int, line: int) -> Sequence[object]:
         """Convert one column of the rows that start at `line`. After an error, bisect them to report its line."""

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.duckdb_schema import quote
-from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.catalog.model import Catalog, Column, ColumnType
 from aurora_mysql.postgresql.ddl.trial import PgColumn
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import quote_literal
@@ -36,6 +36,8 @@ def convert_default(column: Column, source: PgColumn) -> tuple[Column, str]:
     """Return `column` with the default of `source`, and the expression if the endpoint must compute it."""
     expression, kind, scale = source.expression, column.type.name, column.type.scale or 0
     plain = replace(column, default=None, default_is_expr=False)
+    if source.base_name not in (source.type_name, "enum") and source.has_constant_default and source.value is None:
+        return plain, str(expression)  # NULL takes the place of the domain's own default.
     if expression is None or source.identity or (source.has_constant_default and source.value is None):
         return plain, ""
     if source.value is not None:
@@ -81,6 +83,17 @@ def _write_constant(source: PgColumn, value: str) -> str:
     if is_time and not DATE_TIME.fullmatch(value):
         raise _refuse_default(source)
     return quote_string(value)
+
+
+def may_contain(catalog: Catalog, database: str, type_name: str, part: str) -> bool:
+    """Return True if the values of a type may include those of the type `part`."""
+    definitions = [
+        one for one in catalog.objects.values() if one.database == database and one.kind in ("TYPE", "DOMAIN")
+    ]
+    reached = [part]
+    for name in reached:
+        reached += [one.identity for one in definitions if name in one.statements[0] and one.identity not in reached]
+    return type_name.removesuffix("[]") in reached
 
 
 def find_inexact_values(

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from aurora_mysql.catalog.name_case import fold_name
 from aurora_mysql.errors import ER, MySQLError
-from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.statement import Session
 
@@ -48,9 +50,25 @@ _DEFINITION_LIMITS = frozenset(
         ER.CHECK_CONSTRAINT_REFERS_AUTO_INCREMENT_COLUMN,
         ER.CHECK_CONSTRAINT_CLAUSE_USING_FK_REFER_ACTION_COLUMN,
         ER.DEPENDENT_BY_FUNCTIONAL_INDEX,
+        ER.FUNCTIONAL_INDEX_REF_AUTO_INCREMENT,
+        ER.FUNCTIONAL_INDEX_ON_LOB,
         ER.DEPENDENT_BY_CHECK_CONSTRAINT,
     )
 )
+
+
+class DefinitionLimitError(PgError):
+    """MySQL's tables can't have a definition in the way in which the endpoint has written it."""
+
+
+@contextmanager
+def skip_key_checks(session: Session) -> Iterator[None]:
+    before = session.ctx.get_variable("foreign_key_checks")
+    session.ctx.set_variables({"foreign_key_checks": False})
+    try:
+        yield
+    finally:
+        session.ctx.set_variables({"foreign_key_checks": before})
 
 
 async def run_mysql(session: Session, sql: str) -> None:
@@ -61,7 +79,8 @@ async def run_mysql(session: Session, sql: str) -> None:
             pass
     except MySQLError as error:
         if error.errno in _DEFINITION_LIMITS:
-            raise unsupported("this definition", f"The limits of MySQL's tables apply: {error.message}") from error
+            hint = f"The limits of MySQL's tables apply: {error.message}"
+            raise DefinitionLimitError("0A000", "this definition is not supported", hint=hint) from error
         raise
     finally:
         session.ctx.set_variables({"timestamp": 0})

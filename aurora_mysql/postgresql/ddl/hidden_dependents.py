@@ -23,11 +23,15 @@ _DETAIL = {"D": "An object that the account can't see depends on it."}
 def may_have_hidden_dependents(session: Session, schema: MirrorSchema, trial: Trial) -> bool:
     if not (names := _list_withdrawn_names(trial)):
         return False
-    visibility, shown = Visibility(schema.catalog, session.ctx), {one.identity for one in trial.objects_before.values()}
+    visibility = Visibility(schema.catalog, session.ctx)
     hidden = [
         one
         for one in list_definitions(schema.catalog, session.ctx.database)
-        if not (visibility.can_show_create(one.database, one.name) if isinstance(one, Table) else one.identity in shown)
+        if (
+            not visibility.can_show_create(one.database, one.name)
+            if isinstance(one, Table)
+            else one.identity in schema.omitted_objects
+        )
     ]
     return any(isinstance(one, Table) for one in hidden) and mentions_any(hidden, names)
 
@@ -38,7 +42,7 @@ async def try_among_all_tables(session: Session, form: Form) -> tuple[MirrorSche
     try:
         async with database.hold(session.ctx) as schema:
             try:
-                trial = await try_statement(session, database, schema, form.sql, may_rename=form.may_rename)
+                trial = await try_statement(session, database, schema, form)
             except PgError as error:
                 if error.sqlstate.startswith(("08", "53", "57")):
                     raise  # the mirror has failed, or the statement was cancelled

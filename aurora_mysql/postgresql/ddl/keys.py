@@ -1,7 +1,7 @@
 """Choose the MySQL types of a table's columns so that its keys and its rows stay within MySQL's limits.
 
-A string column without a fitting length becomes a VARCHAR or VARBINARY when it joins a key. As in PostgreSQL, the
-limit then applies to each value, and MySQL's replicas and dumps get a definition that they accept.
+A string column without a fitting length becomes a VARCHAR or VARBINARY when it joins a primary or foreign key. As in
+PostgreSQL, the limit then applies to each value, and MySQL's replicas and dumps get a definition that they accept.
 """
 
 from __future__ import annotations
@@ -29,6 +29,10 @@ def _measure_bytes(column_type: ColumnType) -> int:
     if column_type.name.endswith(("char", "binary")):
         return (column_type.length or 1) * _get_char_bytes(column_type)
     return _FIXED_BYTES.get(column_type.name, 8)
+
+
+def is_too_long(types: Iterable[ColumnType]) -> bool:
+    return sum(map(_measure_bytes, types)) > MAX_KEY_BYTES
 
 
 def fit_keys(types: dict[int, ColumnType], keys: Iterable[Sequence[int]]) -> None:

@@ -5,19 +5,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.catalog.postgresql import PostgresqlObject, SequenceState
+from aurora_mysql.postgresql.code.routines import read_routine
 from aurora_mysql.postgresql.ddl.trial import PgObject, Trial
 from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.alterations import ROUTINE_KINDS
 from aurora_mysql.postgresql.mirror.names import PUBLIC
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.sequences import SequenceCounters
+from aurora_mysql.sql.context.session import SessionContext
 
 #: The privileges on the database for creating, changing and dropping an object.
 _PRIVILEGES = {
     "VIEW": ("CREATE VIEW", "DROP", "DROP"),
-    "FUNCTION": ("CREATE ROUTINE", "ALTER ROUTINE", "ALTER ROUTINE"),
+    **dict.fromkeys((*ROUTINE_KINDS, "AGGREGATE", "OPERATOR", "CAST"), ("CREATE ROUTINE", "ALTER ROUTINE", "ALTER ROUTINE")),
 }
 _USUAL_PRIVILEGES = ("CREATE", "ALTER", "DROP")
 
@@ -26,8 +30,10 @@ class ObjectChanges:
     """The objects that one statement creates, changes and drops. `restarts` says that it sets a sequence's position."""
 
     def __init__(
-        self, database: str, schema: MirrorSchema, trial: Trial, counters: SequenceCounters, *, restarts: bool
+        self, ctx: SessionContext, schema: MirrorSchema, trial: Trial, counters: SequenceCounters, *, restarts: bool
     ) -> None:
+        database = ctx.database
+        self._account = ctx.user.user, ctx.user.host
         self._database, self._schema, self._trial, self._counters = database, schema, trial, counters
         before, after = trial.objects_before, trial.objects_after
         self._restarted = set(trial.locked) if restarts else set()
@@ -36,11 +42,8 @@ class ObjectChanges:
             for oid in {**before, **after}
             if before.get(oid) != after.get(oid) or (oid in self._restarted and after[oid].sequence)
         ]
-        for old, new in self._pairs:
-            if old is not None and (old.kind, old.name) == ("SCHEMA", PUBLIC):
-                raise unsupported("changing or dropping the schema public", "Drop its tables, or the database.")
-            if old is not None and new is not None and not set(old.labels) <= set(new.labels):
-                raise unsupported("renaming a value of an enum", "Add the new value, and update the rows.")
+        if any(old is not None and (old.kind, old.name) == ("SCHEMA", PUBLIC) for old, _ in self._pairs):
+            raise unsupported("changing or dropping the schema public", "Drop its tables, or the database.")
 
     def __bool__(self) -> bool:
         return bool(self._pairs)
@@ -86,9 +89,21 @@ class ObjectChanges:
             definition = PostgresqlObject(
                 self._database, new.kind, new.identity, new.schema, new.name, next_id if stored is None else stored.id,
                 tuple(new.statements), tuple(new.labels), self._define_sequence(new, stored, next_id),
+                self._choose_definer(new, stored),
             )  # fmt: skip
             objects[definition.key], next_id = definition, next_id + 1
         return replace(delta, objects=objects, next_table_id=next_id)
+
+    def _choose_definer(self, new: PgObject, stored: PostgresqlObject | None) -> tuple[str, str] | None:
+        if new.kind not in ROUTINE_KINDS or not read_routine(new.statements[0]).is_definer:
+            return None
+        verb, _, kind = self._trial.response.tag.partition(" ")
+        if stored is None or stored.definer is None or verb == "CREATE":
+            return self._account
+        # Another account could change the function's search_path, and with that the code that runs as the definer.
+        if verb == "ALTER" and kind in (*ROUTINE_KINDS, "ROUTINE") and stored.definer != self._account:
+            raise PgError("42501", f"must be owner of {new.kind.lower()} {new.name}")
+        return stored.definer
 
     def _define_sequence(self, new: PgObject, stored: PostgresqlObject | None, free_id: int) -> SequenceState | None:
         if new.sequence is None:
@@ -104,3 +119,22 @@ class ObjectChanges:
         if not minimum <= position <= maximum:
             raise PgError("22023", f"RESTART value ({position}) must be between MINVALUE and MAXVALUE")
         return SequenceState(free_id, position, is_called, increment, minimum, maximum, bool(cycles))
+
+
+class TypeChange(NamedTuple):
+    """The stored text of a type's values changes: a label of an enum, or else the fields of a composite type."""
+
+    identity: str
+    old_label: str | None = None
+    new_label: str | None = None
+
+
+def find_type_change(trial: Trial) -> TypeChange | None:
+    for oid, new in trial.objects_after.items():
+        old = trial.objects_before.get(oid, new)
+        if len(old.labels) == len(new.labels) and old.labels != new.labels:
+            (old_label,) = set(old.labels) - set(new.labels)
+            return TypeChange(new.identity, old_label, new.labels[old.labels.index(old_label)])
+        if new.field_numbers != old.field_numbers:
+            return TypeChange(new.identity)
+    return None

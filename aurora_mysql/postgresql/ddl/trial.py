@@ -7,9 +7,10 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from importlib.resources import files
-from typing import Any
+from typing import Any, NamedTuple
 
-from aurora_mysql.catalog.model import View
+from aurora_mysql.catalog.model import Table, View
+from aurora_mysql.postgresql.ddl.forms import Form
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
@@ -19,6 +20,7 @@ from aurora_mysql.postgresql.mirror.template import fetch_objects
 from aurora_mysql.postgresql.statement import Session
 
 _DESCRIBE = files(__package__).joinpath("describe.sql").read_text()
+_LIST_TOUCHED = files(__package__).joinpath("list_touched.sql").read_text()
 _DESCRIBE_OBJECTS = files(__package__).joinpath("describe_objects.sql").read_text()
 #: Definitions are stored with qualified names, and their constants must mean the same in every session.
 _CANONICAL_SETTINGS = "SET LOCAL search_path = ''; SET LOCAL IntervalStyle = postgres"
@@ -63,13 +65,25 @@ class PgColumn:
     needs_value: bool = field(default=False, compare=False)
 
 
+class KeyType(NamedTuple):
+    """A part of a unique index has this base type. The fields of the element are None unless it is an array."""
+
+    oid: int
+    name: str
+    is_enum: bool
+    element_oid: int | None
+    has_enum_elements: bool | None
+
+
 @dataclass
 class PgIndex:
     """An index. A change of a column's type gives its indexes and constraints new ids, so ids are not compared.
 
     Attributes:
         columns: 0 stands for an expression. `keys` has the text of each column or expression.
-        definition: the text for `Index.postgresql`.
+        definition: the text for `Index.postgresql`, which an index that `is_plain` may not need.
+        is_referenced: it is not the primary key, and a foreign key needs it.
+        key_types: empty unless the index is unique.
     """
 
     oid: int = field(compare=False)
@@ -86,6 +100,17 @@ class PgIndex:
     predicate: str | None
     keys: list[str] = field(compare=False)
     expression_columns: list[int]
+    is_plain: bool
+    has_distinct_nulls: bool
+    is_referenced: bool = field(compare=False)
+    key_types: list[KeyType] = field(compare=False)
+
+    def __post_init__(self) -> None:
+        self.key_types = [KeyType(*one) for one in self.key_types]
+
+    @property
+    def read_columns(self) -> list[int]:
+        return [number for number in (*self.columns, *self.expression_columns) if number]
 
 
 @dataclass
@@ -98,15 +123,19 @@ class PgConstraint:
     columns: list[int]
     parent_oid: int
     parent_columns: list[int]
+    #: The same columns in the order of the referenced index.
+    parent_key: list[int] = field(compare=False)
     on_delete: str
     on_update: str
     deferral: str
+    is_validated: bool
 
 
 @dataclass
 class PgTrigger:
     name: str
     definition: str
+    is_enabled: bool
 
 
 @dataclass
@@ -125,6 +154,7 @@ class PgObject:
     sequence: list[int] | None
     statements: list[str]
     owner_oid: int | None
+    field_numbers: list[int]
 
 
 @dataclass
@@ -133,6 +163,10 @@ class PgTable:
     name: str
     schema: str
     comment: str = ""
+    query: str = ""
+    has_row_security: bool = False
+    #: The comments on constraints and triggers, by "KIND:name".
+    part_comments: dict[str, str] = field(default_factory=dict)
     columns: list[PgColumn] = field(default_factory=list)
     indexes: list[PgIndex] = field(default_factory=list)
     constraints: list[PgConstraint] = field(default_factory=list)
@@ -157,7 +191,9 @@ async def open_trial(session: Session, database: MirrorDatabase) -> AsyncIterato
     """Return a connection in a transaction that is never committed. The caller holds `database`."""
     settings = {name: session.settings[name] for name in _CLIENT_SETTINGS} | _LIMITS
     settings["search_path"] = session.mirrors.search_path
-    calls = (f"pg_catalog.set_config('{name}', {quote_literal(value)}, true)" for name, value in settings.items())
+    calls = (
+        f"pg_catalog.mirror_set_config('{name}', {quote_literal(value)}, true)" for name, value in settings.items()
+    )
     # The session's own connection may be in a transaction with an old snapshot of the catalog.
     async with database.owner.use() as connection:
         session.ctx.on_kill.append(connection.cancel)
@@ -169,39 +205,48 @@ async def open_trial(session: Session, database: MirrorDatabase) -> AsyncIterato
             session.ctx.on_kill.remove(connection.cancel)
 
 
-async def try_statement(
-    session: Session, database: MirrorDatabase, schema: MirrorSchema, sql: str, *, may_rename: bool
-) -> Trial:
-    """Raise PostgreSQL's error for an invalid statement, and 0A000 if the result has a feature that MySQL lacks.
-
-    A statement that `may_rename` an object changes the definitions of tables that it doesn't lock.
-    """
-    mysql_views = _format_oids(oid for oid, one in schema.relations.items() if isinstance(one.source, View))
+async def try_statement(session: Session, database: MirrorDatabase, schema: MirrorSchema, form: Form) -> Trial:
+    """Raise PostgreSQL's error for an invalid statement, and 0A000 if the result has a feature that MySQL lacks."""
     async with open_trial(session, database) as connection:
-        owners = (await connection.query(_LIST_SEQUENCE_OWNERS)).decode_rows()
-        response = await connection.query(sql)
+        owners = [] if form.scope == "locked" else (await connection.query(_LIST_SEQUENCE_OWNERS)).decode_rows()
+        response = await connection.query(form.sql)
         await connection.run_script(_CANONICAL_SETTINGS)
-        rows = (await connection.query("SELECT unnest(mirror_locked_relations())")).decode_rows()
-        locked = [int(str(oid)) for (oid,) in rows]
-        may_rename |= response.tag == "ALTER TABLE" and not schema.sequences.keys().isdisjoint(locked)
+        (touched,) = await fetch_objects(connection, _LIST_TOUCHED, form.scope)
+        locked: list[int] = touched["locked"]
         # A table that loses a sequence isn't locked, and would be missing afterwards as if it had been dropped.
         former_owners = [int(str(owner)) for sequence, owner in owners if int(str(sequence)) in locked]
-        oids = _format_oids([*locked, *former_owners, *(schema.relations if may_rename else ())])
-        after, objects = await _describe_tables(connection, oids), await _describe_objects(connection, mysql_views)
-        for table in after.values():
-            await _compute_values(connection, table)
+        relations = [*locked, *touched["tables"], *former_owners, *_list_following(schema, form, locked)]
+        sources = {
+            oid: schema.relations[oid].source for oid in (*relations, *touched["objects"]) if oid in schema.relations
+        }
+        mysql_views = _format_oids(oid for oid, source in sources.items() if isinstance(source, View))
+        table_oids = _format_oids(relations)
+        object_oids = _format_oids([*locked, *touched["tables"], *touched["objects"]])
+        after = await _describe_tables(connection, table_oids)
+        objects = await _describe_objects(connection, mysql_views, object_oids)
+        await _compute_values(connection, after.values())
         sequences = [one for one in objects.values() if one.sequence and one.oid in locked]
         positions = {
             one.oid: int(await _select(connection, f"last_value FROM {one.identity}") or 0) for one in sequences
         }
-        views = await _describe_mysql_views(connection, mysql_views, oids)
+        views = await _describe_mysql_views(connection, mysql_views)
         await connection.run_script(f"ROLLBACK; BEGIN; {_CANONICAL_SETTINGS}")
-        if await _describe_mysql_views(connection, mysql_views, oids) != views:
+        if await _describe_mysql_views(connection, mysql_views) != views:
             raise unsupported("changing a view of the MySQL endpoint")
-        before = await _describe_tables(connection, oids)
-        return Trial(
-            response, locked, before, after, await _describe_objects(connection, mysql_views), objects, positions
-        )
+        before = await _describe_tables(connection, table_oids)
+        objects_before = await _describe_objects(connection, mysql_views, object_oids)
+        return Trial(response, locked, before, after, objects_before, objects, positions)
+
+
+def _list_following(schema: MirrorSchema, form: Form, locked: Iterable[int]) -> Iterable[int]:
+    """Return the tables that the statement hasn't locked, but whose definitions may follow a new name."""
+    if form.scope != "all":
+        return ()
+    if form.may_rename or not schema.sequences.keys().isdisjoint(locked):
+        return schema.relations
+    return [
+        oid for oid, one in schema.relations.items() if isinstance(one.source, Table) and one.source.postgresql.query
+    ]
 
 
 def _format_oids(oids: Iterable[int]) -> str:
@@ -217,16 +262,16 @@ async def _describe_tables(connection: MirrorConnection, oids: str) -> dict[int,
     return tables
 
 
-async def _describe_objects(connection: MirrorConnection, mysql_views: str) -> dict[int, PgObject]:
-    rows = await fetch_objects(connection, _DESCRIBE_OBJECTS, mysql_views)
+async def _describe_objects(connection: MirrorConnection, mysql_views: str, oids: str) -> dict[int, PgObject]:
+    rows = await fetch_objects(connection, _DESCRIBE_OBJECTS, mysql_views, oids)
     return {row["oid"]: PgObject(**_check_supported(row)) for row in rows}
 
 
-async def _describe_mysql_views(connection: MirrorConnection, views: str, oids: str) -> object:
-    """Return a value that changes whenever one of the `views` among `oids` does."""
+async def _describe_mysql_views(connection: MirrorConnection, views: str) -> object:
+    """Return a value that changes whenever one of the `views` does."""
     sql = """SELECT oid::regclass, pg_get_viewdef(oid), relhastriggers, obj_description(oid, 'pg_class') FROM pg_class
-        WHERE oid = ANY ($1::oid[]) AND oid = ANY ($2::oid[]) ORDER BY oid"""
-    return None if views == "{}" else (await connection.query(sql, [views, oids])).data_rows
+        WHERE oid = ANY ($1::oid[]) ORDER BY oid"""
+    return None if views == "{}" else (await connection.query(sql, [views])).data_rows
 
 
 def _check_supported(description: dict[str, Any]) -> dict[str, Any]:
@@ -235,22 +280,30 @@ def _check_supported(description: dict[str, Any]) -> dict[str, Any]:
     return description
 
 
-async def _compute_values(connection: MirrorConnection, table: PgTable) -> None:
-    for column in table.columns:
-        if column.base_name not in (column.type_name, "enum"):
-            cast = json.dumps([f"SELECT NULL::{column.type_name}"])
-            column.needs_value = (await connection.query(_NEEDS_VALUE, [cast, column.type_name])).decode_rows()[0][
-                0
-            ] == "t"
-        if column.identity:
-            sequence = f"{quote_name(table.schema)}.{quote_name(str(column.sequence_name))}"
-            column.value = await _select(connection, f"last_value FROM {sequence}")
-        elif column.has_constant_default:
-            # An explicit cast would truncate a string that is too long.
-            is_string = column.base_name.startswith("char") and not column.base_name.endswith("]")
-            sql = f"({column.expression})::{'text' if is_string else column.type_name}"
-            has_zone = column.base_name.startswith("timestamp") and column.base_name.endswith("with time zone")
-            column.value = await _select(connection, sql + (" AT TIME ZONE 'UTC'" if has_zone else ""))
+async def _compute_values(connection: MirrorConnection, tables: Iterable[PgTable]) -> None:
+    for table in tables:
+        expressions = []
+        for column in table.columns:
+            if column.base_name not in (column.type_name, "enum"):
+                cast = json.dumps([f"SELECT NULL::{column.type_name}"])
+                response = await connection.query(_NEEDS_VALUE, [cast, column.type_name])
+                column.needs_value = response.decode_rows() == [["t"]]
+            if column.identity or column.has_constant_default:
+                expressions.append((column, _write_value(table, column)))
+        if expressions:
+            (values,) = (await connection.query(f"SELECT {', '.join(sql for _, sql in expressions)}")).decode_rows()
+            for (column, _), value in zip(expressions, values, strict=True):
+                column.value = value
+
+
+def _write_value(table: PgTable, column: PgColumn) -> str:
+    if column.identity:
+        return f"(SELECT last_value FROM {quote_name(table.schema)}.{quote_name(str(column.sequence_name))})"
+    # An explicit cast would truncate a string that is too long.
+    is_string = column.base_name.startswith("char") and not column.base_name.endswith("]")
+    sql = f"({column.expression})::{'text' if is_string else column.type_name}"
+    has_zone = column.base_name.startswith("timestamp") and column.base_name.endswith("with time zone")
+    return sql + (" AT TIME ZONE 'UTC'" if has_zone else "")
 
 
 async def _select(connection: MirrorConnection, sql: str) -> str | None:

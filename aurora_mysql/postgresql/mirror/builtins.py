@@ -87,14 +87,12 @@ class Builtins(NamedTuple):
 _BY_VERSION: dict[str, Builtins] = {}
 
 
-async def load_builtins(mirror: MirrorConnection, added: Builtins | None) -> Builtins:
+async def load_builtins(mirror: MirrorConnection, added: Builtins) -> Builtins:
     """Return the built-in objects, which are read once for each version of PostgreSQL, and those in `added`."""
     version = mirror.parameters["server_version"]
     if version not in _BY_VERSION:
         (row,) = (await mirror.query(_BUILTIN_QUERY)).decode_rows()
         _BY_VERSION[version] = await asyncio.to_thread(_decode, row)
-    if added is None:
-        return _BY_VERSION[version]
     parts: list[Any] = [ChainMap(*pair) for pair in cast(Any, zip(_BY_VERSION[version], added, strict=True))]
     return Builtins(*parts)
 

@@ -145,6 +145,7 @@ class ReplyFile:
         if self._descriptor is None:
             self._descriptor, name = tempfile.mkstemp(dir=self._path.parent)
             os.fchmod(self._descriptor, 0o644)  # the mirror may run under another account, in its private directory
+            os.write(self._descriptor, b" " * _TOKEN_BYTES)  # The backend can't read the zeros of an extended file.
             Path(name).replace(self._path)
         # The backend reads the rest as soon as it sees the token.
         os.ftruncate(self._descriptor, len(reply))

@@ -11,23 +11,25 @@ import itertools
 import re
 import zlib
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from functools import partial
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Column, Table, View
-from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA, PostgresqlObject, is_temporary_name
+from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA, PostgresqlObject
+from aurora_mysql.postgresql.code.routines import show_original_bodies
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
-from aurora_mysql.postgresql.mirror.definitions import define_relations
+from aurora_mysql.postgresql.mirror.connection_pool import ConnectionPool
+from aurora_mysql.postgresql.mirror.definitions import Definition
 from aurora_mysql.postgresql.mirror.names import PUBLIC, hash_name, truncate_name
 from aurora_mysql.postgresql.mirror.process import SUPERUSER, MirrorProcess
+from aurora_mysql.postgresql.mirror.relations import Relations
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
-from aurora_mysql.postgresql.mirror.spare_connection import SpareConnection
 from aurora_mysql.postgresql.mirror.template import TEMPLATE, Template, prepare_template
 from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT, Connections, Contents, select_objects
 from aurora_mysql.postgresql.tree import Node
-from aurora_mysql.sql.access.privileges import TABLE_PRIVILEGES
+from aurora_mysql.sql.access.privileges import TABLE_PRIVILEGES, accounts_of
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -40,10 +42,26 @@ MAINTENANCE_DATABASE = "postgres"
 MAX_UNUSED_DATABASES = 8
 _DDL_PRIVILEGES = frozenset(("CREATE", "ALTER", "INDEX", "CREATE VIEW", "CREATE ROUTINE"))
 _SCHEMAS = (PUBLIC, "pg_catalog", "information_schema")
-_MAY_NAME_DATABASE = re.compile(r'current_catalog|current_schema|pg_temp\b|[\w"]\.(?:"[^"]+"|\w+)\.', re.IGNORECASE)
+_MAY_NAME_DATABASE = re.compile(
+    r'current_catalog|current_schema|prosrc|pg_temp\b|[\w"]\.(?:"[^"]+"|\w+)\.', re.IGNORECASE
+)
 _REWRITTEN_LITERAL = re.compile(r"'(?:.*\..*|pg_temp)\.")
-_ADMIN_SETTINGS = {"lock_timeout": LOCK_TIMEOUT, "client_min_messages": "error", "search_path": "", "jit": "off"}
-_OWNER_SETTINGS = {**_ADMIN_SETTINGS, "check_function_bodies": "off", "statement_timeout": "60s"}
+#: The planner has no statistics about the catalogs, and would take longer than the queries that read them.
+_PLANNER_SETTINGS = {
+    "jit": "off",
+    "enable_seqscan": "off",
+    "enable_hashjoin": "off",
+    "enable_mergejoin": "off",
+    "plan_cache_mode": "force_generic_plan",
+}
+_ADMIN_SETTINGS = {
+    "lock_timeout": LOCK_TIMEOUT,
+    "client_min_messages": "error",
+    "search_path": "",
+    "check_function_bodies": "off",
+    **_PLANNER_SETTINGS,
+}
+_OWNER_SETTINGS = {**_ADMIN_SETTINGS, "statement_timeout": "60s"}
 
 
 #: Returns last_value and is_called of a sequence.
@@ -80,16 +98,23 @@ class MirrorDatabase:
         self._database = ctx.database
         self._shown_name = ctx.database or MAINTENANCE_DATABASE
         self._read_position = read_position
-        self._is_private, self._is_complete, self._contents = is_private, is_complete, Contents()
+        self._is_private, self._is_complete = is_private, is_complete
+        self._contents = Contents((ctx.user.user, ctx.user.host), template.session_names)
+        #: The definitions, with the privileges and schemas for which they are valid.
+        self._relations: tuple[object, Relations] | None = None
+        self.session_names = template.session_names
+        self.setting_functions = template.setting
         self._schemas: Collection[str] = _SCHEMAS
         self._schema: MirrorSchema | None = None
         self._access_script = ""
         self._loaded_facts: set[str] = set()
         self.name, self.role = name, _name_role(ctx.user.user)
         self._lock = asyncio.Lock()
-        self._superuser = SpareConnection(partial(process.connect, name, SUPERUSER, _ADMIN_SETTINGS))
+        self._superuser = ConnectionPool(partial(process.connect, name, SUPERUSER, _ADMIN_SETTINGS))
         #: A connection with the account's role, for the session that holds this database.
-        self.owner = SpareConnection(partial(process.connect, name, self.role, _OWNER_SETTINGS))
+        self.owner = ConnectionPool(partial(process.connect, name, self.role, _OWNER_SETTINGS))
+        #: Connections for the statements of code, and of transactions that change the schema.
+        self.spares = ConnectionPool(partial(self.connect, {}))
         self.session_count = 0
 
     def release(self) -> None:
@@ -125,6 +150,7 @@ class MirrorDatabase:
         """Replace the words and the parts of names that would mean the mirror's own database or temporary schema."""
         if not _MAY_NAME_DATABASE.search(sql):
             return sql
+        sql = show_original_bodies(sql)
         tokens, parts, offset = list(tokenize(sql)), [], 0
         for position, token in enumerate(tokens[1:], 1):
             following = [later.name for later in tokens[position + 1 : position + 4]]
@@ -144,6 +170,9 @@ class MirrorDatabase:
                 offset = token.end
         return "".join([*parts, sql[offset:]])
 
+    def has_altered(self, schema: MirrorSchema, oids: Iterable[int]) -> bool:
+        return self._contents.descriptions.has_altered(schema, oids)
+
     def check_query(self, tree: Node, schema: MirrorSchema) -> bool:
         """Return True if :meth:`load_facts` must precede each run of a statement. Raises 0A000 for a refused object."""
         oids = self._template.check_references(tree)
@@ -154,43 +183,52 @@ class MirrorDatabase:
         async with self.hold(ctx) as schema:
             facts = set(self._describe_facts(schema, Visibility(schema.catalog, ctx)))
             if changed := facts - self._loaded_facts:
+                removal = [] if self._loaded_facts else ["DELETE FROM mirror_facts"]
                 self._loaded_facts = set()
                 async with self._superuser.use() as connection:
-                    await connection.run_script(";".join(changed))
+                    await connection.run_script(";".join([*removal, *changed]))
             self._loaded_facts = facts
 
     async def _update(self, catalog: Catalog, ctx: SessionContext) -> MirrorSchema:
         visibility = (_FullVisibility if self._is_complete else Visibility)(catalog, ctx)
-        sources: list[tuple[Table | View, Sequence[Column]]] = []
-        for key, table in catalog.tables.items():
-            # Only a MySQL client can have given a public table the name of a temporary one.
-            is_misnamed = is_temporary_name(table.name) and table.id not in catalog.drafts
-            if key[0] == self._database and visibility.can_see_table(*key) and not is_misnamed:
-                sources.append((table, table.columns))
+        views = {}
         for key, view in catalog.views.items():
             if key[0] == self._database and visibility.can_see_table(*key):
-                sources.append((view, view_columns(view, ctx, self._services)))
+                views[view.name] = view, view_columns(view, ctx, self._services)
                 await asyncio.sleep(0)  # planning a view takes milliseconds
-        schemas = {one.name for key, one in catalog.objects.items() if key[:2] == (self._database, "SCHEMA")}
-        schemas.add(TEMPORARY_SCHEMA)
-        definitions = await asyncio.to_thread(
-            define_relations, sources, visibility, self.role, self._contents.definitions, schemas
-        )
-        objects, self._schemas = select_objects(catalog, self._database, definitions), {*_SCHEMAS, *schemas}
+        definitions = await self._define_relations(catalog, ctx, visibility, views)
+        objects = select_objects(catalog, self._database, definitions)
         script = ";".join(self._describe_access(catalog, visibility))
+        self._loaded_facts = set()
         if script != self._access_script or not self._contents.matches(definitions, objects):
-            self._access_script, self._loaded_facts = "", set()
+            is_settled = script == self._access_script and script.endswith(quote_name(self.role))
+            self._access_script = ""
             async with self._superuser.use() as superuser, self.owner.use() as owner:
-                await superuser.run_script(f"ALTER DATABASE {self.name} OWNER TO {quote_name(self.role)}")
+                if not is_settled:
+                    await superuser.run_script(f"ALTER DATABASE {self.name} OWNER TO {quote_name(self.role)}")
                 await self._contents.update(Connections(owner, superuser), definitions, objects)
-                await superuser.run_script(script)
+                if not is_settled:
+                    await superuser.run_script(script)
             self._access_script = script
-        build = self._contents.build_schema
-        return await asyncio.to_thread(build, catalog, definitions, objects.values(), self._template.last_oid)
+        return self._contents.build_schema(catalog, self._template.last_oid)
+
+    async def _define_relations(
+        self, catalog: Catalog, ctx: SessionContext, visibility: Visibility, views: Mapping[str, tuple[View, Sequence[Column]]]
+    ) -> dict[str, Definition]:
+        schemas = {one.name for key, one in catalog.objects.items() if key[1] == "SCHEMA" and key[0] == self._database}
+        schemas.add(TEMPORARY_SCHEMA)
+        self._schemas = {*_SCHEMAS, *schemas}
+        key = catalog.accounts_token, accounts_of(catalog, ctx), catalog.major_version, schemas
+        known = self._relations
+        self._relations = None  # After an error or a cancel, they may be incomplete.
+        relations = known[1] if known and known[0] == key else Relations(self._database, self.role, visibility, schemas)
+        definitions = await asyncio.to_thread(relations.define, catalog, views)
+        self._relations = key, relations
+        return definitions
 
     def _describe_access(self, catalog: Catalog, visibility: Visibility) -> Iterator[str]:
         """Yield the statements that list the visible databases, and allow DDL if the account may run any."""
-        yield "DELETE FROM mirror_databases; DELETE FROM mirror_facts WHERE subject <> 'instance'"
+        yield "DELETE FROM mirror_databases"
         visible = set(filter(visibility.can_see_database, catalog.databases)) - {INTERNAL_DATABASE, *SYSTEM_SCHEMAS}
         for name in sorted({*visible, MAINTENANCE_DATABASE, self._shown_name}):
             is_current = name == self._shown_name

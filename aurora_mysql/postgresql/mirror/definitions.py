@@ -1,12 +1,13 @@
-"""Write the statements that create, in the mirror, the tables and views that an account may see."""
+"""Write the statements that create a table or a view of the engine in the mirror."""
 
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
+from typing import NamedTuple
+from urllib.parse import unquote
 
 import numpy as np
 
@@ -27,13 +28,23 @@ RANDOM_UUID = re.compile(r"gen_random_uuid\(\)|uuidv4\(\)|\w+\.uuid_generate_v4\
 _MYSQL_CURRENT_TIME = re.compile(r"(?i)(CURRENT_TIMESTAMP|now)(\(\d?\))?")
 #: A MySQL expression that compares nothing, so that collations don't affect it.
 _CONCATENATION = re.compile(r"concat\((`[^`]*`|'[^']*'|_utf8mb4|[, ])*\)")
-_SPELLED_NUMBER = re.compile(rf"('?)(?P<digits>{NUMBER.pattern})\1(::(smallint|bigint|numeric|real|double precision))?")
-_SYSTEM_COLUMNS = ("tableoid", "xmin", "cmin", "xmax", "cmax", "ctid")
+_SPELLED_NUMBER = re.compile(rf"('?)(?P<digits>{NUMBER.pattern})\1(::(smallint|integer|bigint|numeric|real|double precision))?")
+_SPELLED_NULL = re.compile(r"NULL::(character varying|bpchar|numeric|bit varying|\"bit\"|time(stamp)? with(out)? time zone)")
+_STRING_TYPES = ("text", "character varying", "bpchar")
 _PRIVILEGES = {
     "SELECT": "SELECT", "INSERT": "INSERT", "UPDATE": "UPDATE", "DELETE": "DELETE", "DROP": "TRUNCATE",
     "REFERENCES": "REFERENCES", "TRIGGER": "TRIGGER",
 }  # fmt: skip
 _INTEGERS = ("smallint", "integer", "bigint")
+
+
+class Detail(NamedTuple):
+    """A statement adds one detail to a table, and `undo` removes it. Without `undo`, the table must be dropped."""
+
+    statement: str
+    undo: str = ""
+    #: The qualified name of a foreign key's parent.
+    parent: str = ""
 
 
 @dataclass
@@ -42,8 +53,9 @@ class Definition:
 
     Attributes:
         columns: the visible columns, by their PostgreSQL names. `positions` has their places in the source.
-        statements: each is tried separately, so that one which PostgreSQL rejects omits only its own detail.
-        foreign_keys: the parent's qualified name and the statement of each; they run when all tables exist.
+        clauses: the definition of each of those columns, without NOT NULL.
+        creations: the statements that create the relation. The first one that PostgreSQL accepts has an effect.
+        details: each is tried separately, so that one which PostgreSQL rejects omits only itself.
     """
 
     source: Table | View = field(compare=False)
@@ -53,13 +65,17 @@ class Definition:
     positions: list[int] = field(default_factory=list)
     index_names: dict[str, str] = field(default_factory=dict)
     sequence_name: str = ""
-    statements: list[str] = field(default_factory=list)
+    clauses: list[str] = field(default_factory=list)
+    creations: list[str] = field(default_factory=list)
+    details: list[Detail] = field(default_factory=list)
     grants: list[str] = field(default_factory=list)
-    foreign_keys: list[tuple[str, str]] = field(default_factory=list)
+    foreign_keys: list[Detail] = field(default_factory=list)
 
     @property
     def kind(self) -> str:
-        return "TABLE" if isinstance(self.source, Table) else "VIEW"
+        if isinstance(self.source, View):
+            return "VIEW"
+        return "MATERIALIZED VIEW" if self.source.postgresql.query else "TABLE"
 
     @property
     def qualified_name(self) -> str:
@@ -75,75 +91,16 @@ class Definition:
         return [shown[name] for name in mysql_names] if shown.keys() >= set(mysql_names) else []
 
 
-def define_relations(
-    sources: Sequence[tuple[Table | View, Sequence[Column]]],
-    visibility: Visibility,
-    role: str,
-    previous: Mapping[str, Definition],
-    schemas: Collection[str],
-) -> dict[str, Definition]:
-    """Return the definitions of visible tables and views, which come with all their columns, by qualified name."""
-    taken: dict[str, set[str]] = defaultdict(set)
-    definitions = {}
-    # Names that need no truncation come first, so that they are never renumbered.
-    for source, columns in sorted(sources, key=lambda pair: (len(pair[0].name.encode()), pair[0].name)):
-        schema, name = names.split_name(source) if isinstance(source, Table) else ("", "")
-        if schema not in schemas:
-            schema, name = names.PUBLIC, source.name
-        definitions[source.name] = definition = Definition(source, schema, names.claim_name(name, taken[schema]))
-        _name_columns(definition, columns, visibility)
-    for schema, in_schema in taken.items():
-        _name_indexes_and_sequences([one for one in definitions.values() if one.schema == schema], in_schema)
-    for definition in definitions.values():
-        if isinstance(definition.source, Table):
-            old = previous.get(definition.qualified_name)
-            if old is not None and _shows_same_table(old, definition):
-                definition.statements = old.statements
-            else:
-                definition.statements += _define_table(definition, definition.source)
-            definition.foreign_keys += _define_foreign_keys(definition, definition.source, definitions)
-        else:
-            definition.statements.append(_define_view(definition, definition.source, visibility))
-        definition.grants += _define_privileges(definition, visibility, quote_name(role))
-    return {definition.qualified_name: definition for definition in definitions.values()}
-
-
-def _shows_same_table(old: Definition, new: Definition) -> bool:
-    has_same_names = old.index_names == new.index_names and old.sequence_name == new.sequence_name
-    return old.source is new.source and old.positions == new.positions and has_same_names
-
-
-def _name_columns(definition: Definition, columns: Sequence[Column], visibility: Visibility) -> None:
+def add_statements(definition: Definition, visibility: Visibility, role: str) -> None:
+    """Complete a definition that has its names, except for its foreign keys."""
     source = definition.source
-    is_visible = visibility.index_column_filter(source.database, source.name)
-    declared = {column.name for column in (source.user_columns if isinstance(source, Table) else columns)}
-    visible = {name for name in declared if is_visible(name)}
-    valid = {name for name in visible if name == names.truncate_name(name) and name not in _SYSTEM_COLUMNS}
-    taken = {*valid, *_SYSTEM_COLUMNS}
-    for position, column in enumerate(columns):
-        if column.name in visible:
-            definition.columns[column.name if column.name in valid else names.claim_name(column.name, taken)] = column
-            definition.positions.append(position)
-
-
-def _name_indexes_and_sequences(definitions: Sequence[Definition], taken: set[str]) -> None:
-    """Choose names that are unique in the schema. MySQL's index names are unique only in their table."""
-    tables = [(definition, definition.source) for definition in definitions if isinstance(definition.source, Table)]
-    indexes = [
-        (definition, index, names.name_index(table, index))
-        for definition, table in tables
-        for index in (*table.indexes, *table.postgresql_indexes)
-        if index.kind == "BTREE" and not names.is_support_index(index)
-        if index.postgresql or definition.quote_columns(index.columns)
-    ]
-    uses = Counter([*taken, *(name for _, _, name in indexes)])
-    for definition, index, name in sorted(indexes, key=lambda entry: uses[entry[2]]):
-        preferred = name if uses[name] == 1 else f"{definition.name}_{name}"
-        definition.index_names[index.name] = names.claim_name(preferred, taken)
-    for definition, table in tables:
-        if (column := table.auto_increment_column) is not None and definition.quote_columns([column.name]):
-            usual = names.truncate_name(f"{table.name}_{column.name}", "_seq")
-            definition.sequence_name = names.claim_name(names.read_annotations(table).get("sequence", usual), taken)
+    if isinstance(source, Table):
+        annotations = names.read_annotations(source)
+        _define_table(definition, source, annotations)
+        definition.details += _define_details(definition, source, annotations)
+    else:
+        definition.creations.append(_define_view(definition, source, visibility))
+    definition.grants += _define_privileges(definition, visibility, quote_name(role))
 
 
 def _define_view(definition: Definition, view: View, visibility: Visibility) -> str:
@@ -153,45 +110,79 @@ def _define_view(definition: Definition, view: View, visibility: Visibility) -> 
     return f"CREATE VIEW {definition.qualified_name} AS SELECT {columns} WHERE {quote_literal(text)}::text::boolean"
 
 
-def _define_table(definition: Definition, table: Table) -> Iterator[str]:
-    target, annotations = definition.qualified_name, names.read_annotations(table)
+def _define_table(definition: Definition, table: Table, annotations: Mapping[str, str]) -> None:
+    target = definition.qualified_name
     # A generated column's expression may not fit, and the type may be gone if its creator couldn't see this table.
     variants: tuple[list[str], ...] = [], [], []
     for name, column in definition.columns.items():
-        start, end, type_name = (
-            quote_name(name),
-            "" if column.nullable else " NOT NULL",
-            _spell_type(column, annotations),
+        plain = f"{quote_name(name)} {_spell_type(column, annotations)}"
+        definition.clauses.append(plain + _define_generation(definition, column))
+        end = "" if column.nullable else " NOT NULL"
+        variants[0].append(definition.clauses[-1] + end)
+        variants[1].append(plain + end)
+        variants[2].append(f"{quote_name(name)} {map_type(column.type)}{end}")
+    if table.postgresql.query:
+        # The account may be unable to see the query's tables, or a MySQL client may have changed their types.
+        types = quote_literal(", ".join(map(get_type_name, definition.columns.values())))
+        definition.creations.append(
+            f"CREATE MATERIALIZED VIEW {target} ({', '.join(map(quote_name, definition.columns))}) "
+            f"AS {table.postgresql.query} WITH NO DATA; CALL mirror_require_types({quote_literal(target)}, {types})"
         )
-        variants[0].append(f"{start} {type_name}{end}{_define_generation(definition, column)}")
-        variants[1].append(f"{start} {type_name}{end}")
-        variants[2].append(f"{start} {map_type(column.type)}{end}")
-    for columns in dict.fromkeys(map(", ".join, variants)):
-        yield f"CREATE TABLE IF NOT EXISTS {target} ({columns})"
+    definition.creations += [
+        f"CREATE TABLE IF NOT EXISTS {target} ({one})" for one in dict.fromkeys(map(", ".join, variants))
+    ]
+
+
+def _define_details(definition: Definition, table: Table, annotations: Mapping[str, str]) -> Iterator[Detail]:
+    target = definition.qualified_name
+    alter = f"ALTER TABLE {target}"
     if table.comment:
-        yield f"COMMENT ON TABLE {target} IS {quote_literal(table.comment)}"
+        yield _define_comment(f"{definition.kind} {target}", table.comment)
+    if table.postgresql.has_row_security:
+        yield Detail(f"{alter} ENABLE ROW LEVEL SECURITY", f"{alter} DISABLE ROW LEVEL SECURITY")
     for name, column in definition.columns.items():
         if column.auto_increment:
-            yield _define_sequence(definition, name, annotations.get("identity", "default"), names.read_start(table))
+            identity = annotations.get("identity", "default")
+            yield Detail(_define_sequence(definition, name, identity, names.read_start(table)))
         elif default := _convert_default(column, annotations.get(f"default:{column.name}", "")):
-            yield f"ALTER TABLE {target} ALTER {quote_name(name)} SET DEFAULT {default}"
+            start = f"{alter} ALTER {quote_name(name)}"
+            yield Detail(f"{start} SET DEFAULT {default}", f"{start} DROP DEFAULT")
         if column.comment:
-            yield f"COMMENT ON COLUMN {target}.{quote_name(name)} IS {quote_literal(column.comment)}"
+            yield _define_comment(f"COLUMN {target}.{quote_name(name)}", column.comment)
     for trigger in table.postgresql_triggers:
-        yield define_trigger(trigger, trigger.events, target)
+        yield _define_trigger(trigger, target)
     for index in (*table.indexes, *table.postgresql_indexes):
         if index.name in definition.index_names:
-            yield from _define_index(definition, index, annotations)
+            yield _define_index(definition, index, annotations)
     for check in table.checks:
         if check.enforced and (condition := convert_to_postgresql(check.expression, definition.columns)):
-            name = quote_name(names.name_constraint(table, check.name))
-            yield f"ALTER TABLE {target} ADD CONSTRAINT {name} CHECK ({condition})"
+            yield _define_constraint(target, names.name_constraint(table, check.name), f"CHECK ({condition})")
+    for rule in table.postgresql.checks:
+        yield _define_constraint(
+            target, rule.name, f"CHECK ({rule.expression}){'' if rule.is_validated else ' NOT VALID'}"
+        )
+    for key, text in annotations.items():
+        if key.startswith(("comment:CONSTRAINT:", "comment:TRIGGER:")):
+            _, kind, name = key.split(":", 2)
+            yield _define_comment(f"{kind} {quote_name(name)} ON {target}", unquote(text))
 
 
-def define_trigger(trigger: PostgresqlTrigger, events: Sequence[str], target: str) -> str:
-    return (
-        f"CREATE TRIGGER {quote_name(trigger.name)} {trigger.timing} {' OR '.join(events)} ON {target} {trigger.action}"
-    )
+def _define_comment(subject: str, text: str) -> Detail:
+    return Detail(f"COMMENT ON {subject} IS {quote_literal(text)}", f"COMMENT ON {subject} IS NULL")
+
+
+def _define_constraint(target: str, name: str, text: str) -> Detail:
+    alter = f"ALTER TABLE {target}"
+    return Detail(f"{alter} ADD CONSTRAINT {quote_name(name)} {text}", f"{alter} DROP CONSTRAINT {quote_name(name)}")
+
+
+def _define_trigger(trigger: PostgresqlTrigger, target: str) -> Detail:
+    name = quote_name(trigger.name)
+    kind = "CONSTRAINT TRIGGER" if trigger.is_constraint else "TRIGGER"
+    statement = f"CREATE {kind} {name} {trigger.timing} {' OR '.join(trigger.events)} ON {target} {trigger.action}"
+    if not trigger.is_enabled:
+        statement += f"; ALTER TABLE {target} DISABLE TRIGGER {name}"
+    return Detail(statement, f"DROP TRIGGER {name} ON {target}")
 
 
 def _spell_type(column: Column, annotations: Mapping[str, str]) -> str:
@@ -202,6 +193,8 @@ def _spell_type(column: Column, annotations: Mapping[str, str]) -> str:
 
 def _define_generation(definition: Definition, column: Column) -> str:
     """Return the GENERATED clause if PostgreSQL would compute the same values, because pg_dump then omits them."""
+    if column.postgresql is not None and column.postgresql.generated:
+        return f" GENERATED ALWAYS AS ({column.postgresql.generated}) STORED"
     if column.generated is None:
         return ""
     columns = definition.columns
@@ -229,7 +222,7 @@ def _convert_default(column: Column, spelling: str) -> str | None:
         return column.postgresql.default
     default, type_name = column.default, map_type(column.type)
     if default is None:
-        return None
+        return spelling if _SPELLED_NULL.fullmatch(spelling) else None
     if _MYSQL_CURRENT_TIME.fullmatch(default):
         return spelling if CURRENT_TIME.fullmatch(spelling) else "CURRENT_TIMESTAMP"
     if default.startswith("utc_timestamp(") and UTC_TIME.fullmatch(spelling):
@@ -245,45 +238,55 @@ def _convert_default(column: Column, spelling: str) -> str | None:
     value = first.value if isinstance(first.value, bytes) else (default if rest else str(first.value)).encode()
     if column.type.name == "bit" and not isinstance(first.value, int):
         return str(int.from_bytes(value))
-    return quote_literal(f"\\x{value.hex()}" if type_name == "bytea" else value.decode(errors="replace"))
+    literal = quote_literal(f"\\x{value.hex()}" if type_name == "bytea" else value.decode(errors="replace"))
+    return spelling if spelling in (f"{literal}::{name}" for name in _STRING_TYPES) else literal
 
 
-def _define_index(definition: Definition, index: Index, annotations: Mapping[str, str]) -> Iterator[str]:
-    target, name = definition.qualified_name, quote_name(definition.index_names[index.name])
+def _define_index(definition: Definition, index: Index, annotations: Mapping[str, str]) -> Detail:
+    target = definition.qualified_name
+    name = definition.index_names[index.name]
     columns = definition.quote_columns(index.columns)
+    create = f"CREATE {'UNIQUE ' if index.unique else ''}INDEX {quote_name(name)} ON {target}"
+    drop = f"DROP INDEX {definition.qualify(name)}"
     if index.postgresql.startswith("USING "):
-        yield f"CREATE {'UNIQUE ' if index.unique else ''}INDEX {name} ON {target} {index.postgresql}"
+        detail = Detail(f"{create} {index.postgresql}", drop)
     elif index.postgresql:
-        yield f"ALTER TABLE {target} ADD CONSTRAINT {name} {index.postgresql}"
+        detail = _define_constraint(target, name, index.postgresql)
     elif index.unique and f"index:{index.name}" not in annotations:
         kind = "PRIMARY KEY" if index.name == "PRIMARY" else "UNIQUE"
-        yield f"ALTER TABLE {target} ADD CONSTRAINT {name} {kind} ({', '.join(columns)})"
+        detail = _define_constraint(target, name, f"{kind} ({', '.join(columns)})")
     else:
         pattern = annotations.get(f"pattern:{index.name}")
         parts = [
             f"{column} {quote_name(pattern) if pattern else ''} {'DESC' if part.descending else ''}"
             for column, part in zip(columns, index.parts, strict=True)
         ]
-        yield f"CREATE {'UNIQUE ' if index.unique else ''}INDEX {name} ON {target} ({', '.join(parts)})"
+        detail = Detail(f"{create} ({', '.join(parts)})", drop)
     if index.comment:
-        yield f"COMMENT ON INDEX {quote_name(definition.schema)}.{name} IS {quote_literal(index.comment)}"
+        comment = _define_comment(f"INDEX {definition.qualify(name)}", index.comment)
+        return detail._replace(statement=f"{detail.statement}; {comment.statement}")
+    return detail
 
 
-def _define_foreign_keys(
-    definition: Definition, table: Table, definitions: Mapping[str, Definition]
-) -> Iterator[tuple[str, str]]:
-    for key in table.foreign_keys:
+def define_foreign_keys(definition: Definition, definitions: Mapping[str, Definition]) -> Iterator[Detail]:
+    """Yield the keys whose parents are among `definitions`, which are keyed by their MySQL names."""
+    table = definition.source
+    for key in table.foreign_keys if isinstance(table, Table) else ():
+        assert isinstance(table, Table)
         parent = definitions.get(key.ref_table) if key.ref_database == table.database else None
         columns = definition.quote_columns(key.columns)
         if parent is not None and columns and (referenced := parent.quote_columns(key.ref_columns)):
-            name = quote_name(names.name_constraint(table, key.name))
-            statement = (
-                f"ALTER TABLE {definition.qualified_name} ADD CONSTRAINT {name} FOREIGN KEY ({', '.join(columns)}) "
-                f"REFERENCES {parent.qualified_name} ({', '.join(referenced)}) "
+            order = names.read_key_order(table, key)
+            columns = [columns[at] for at in order]
+            referenced = [referenced[at] for at in order]
+            text = (
+                f"FOREIGN KEY ({', '.join(columns)}) REFERENCES {parent.qualified_name} ({', '.join(referenced)}) "
                 f"ON DELETE {key.on_delete} ON UPDATE {key.on_update}"
                 + (f" DEFERRABLE INITIALLY {key.deferral}" if key.deferral else "")
+                + ("" if key.is_validated else " NOT VALID")
             )
-            yield parent.qualified_name, statement
+            detail = _define_constraint(definition.qualified_name, names.name_constraint(table, key.name), text)
+            yield detail._replace(parent=parent.qualified_name)
 
 
 def _define_privileges(definition: Definition, visibility: Visibility, role: str) -> Iterator[str]:

@@ -9,6 +9,8 @@ a value never becomes SQL unless it is quoted or validated. These keys exist; NA
 - ``type:NAME`` and ``default:NAME``: the spelling of a column's type and default.
 - ``collation:NAME``: set if a column has the collation "C".
 - ``start``: the first value of the AUTO_INCREMENT column's sequence. ``schema``: the table's schema, unless public.
+- ``comment:CONSTRAINT:name`` and ``comment:TRIGGER:name``: a comment, with the escapes of a URL.
+- ``order:NAME``: the declared order of a foreign key's columns, if that is not the order of the referenced index.
 - ``drop``: set if a temporary table is dropped at COMMIT.
 
 What must not come from a MySQL client is in the fields that `catalog/postgresql.py` describes.
@@ -19,7 +21,7 @@ from __future__ import annotations
 import json
 import zlib
 
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import Column, ForeignKey, Index, Table
 from aurora_mysql.postgresql.lexer import MAX_NAME_BYTES
 
 #: MySQL requires an index for each foreign key and AUTO_INCREMENT column. Those that we add for this are not shown.
@@ -48,9 +50,21 @@ def join_name(schema: str, name: str) -> str:
     return name if schema == PUBLIC else f"{schema}.{name}"
 
 
+def list_declared_columns(table: Table) -> list[Column]:
+    """Return the columns of a table without those that only serve a key."""
+    return [column for column in table.user_columns if not (column.postgresql and column.postgresql.key)]
+
+
 def read_start(table: Table) -> int:
     text = read_annotations(table).get("start", "")
     return int(text) if text.isascii() and text.isdigit() and len(text) < 20 else 1
+
+
+def read_key_order(table: Table, key: ForeignKey) -> list[int]:
+    """Return the positions of a foreign key's columns in the order in which they were declared."""
+    usual = [str(at) for at in range(len(key.columns))]
+    declared = read_annotations(table).get(f"order:{key.name}", "").split(",")
+    return list(map(int, declared if sorted(declared) == sorted(usual) else usual))
 
 
 def truncate_name(name: str, suffix: str = "") -> str:

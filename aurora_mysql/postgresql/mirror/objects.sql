@@ -20,11 +20,12 @@ BEGIN
     END LOOP;
 END $$;
 
--- Gives a new enum or domain, and its array type, the ids that they have on every instance. Drivers cache these ids.
+-- Gives a new type, and its array type, the ids that they have on every instance. Drivers cache these ids.
 CREATE FUNCTION mirror_renumber_type(name text, new_id oid) RETURNS void LANGUAGE sql AS $$
 WITH ids (old, new) AS (
     SELECT unnest(ARRAY[oid, typarray]), unnest(ARRAY[new_id, (new_id::bigint + 1)::oid])
-    FROM pg_type WHERE oid = to_regtype(name) AND typtype IN ('e', 'd')),
+    FROM pg_type WHERE oid = to_regtype(name) AND typtype IN ('e', 'd', 'c')),
+relations AS (UPDATE pg_class SET reltype = new FROM ids WHERE reltype = old),
 labels AS (UPDATE pg_enum SET enumtypid = new FROM ids WHERE enumtypid = old),
 checks AS (UPDATE pg_constraint SET contypid = new FROM ids WHERE contypid = old),
 owners AS (
@@ -39,16 +40,73 @@ UPDATE pg_type SET oid = new, typarray = coalesce((SELECT new FROM ids WHERE old
 FROM ids WHERE oid = old
 $$;
 
--- The one column of each table that becomes MySQL's AUTO_INCREMENT column, with its sequence. Identities come first.
-CREATE VIEW mirror_counters AS
-SELECT DISTINCT ON (attrelid) attrelid AS relation, attnum AS number, seqrelid AS sequence, seqstart AS start
-FROM pg_sequence
-JOIN pg_depend ON (classid, objid, refclassid) = ('pg_class'::regclass, seqrelid, 'pg_class'::regclass)
-JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid)
-LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
-WHERE attidentity <> '' OR (
-    attnotnull AND atttypid::regtype::text IN ('smallint', 'integer', 'bigint', 'numeric', 'real', 'double precision')
-    AND pg_get_expr(adbin, adrelid) = format('nextval(%L::regclass)', seqrelid::regclass)
-    AND seqincrement = 1 AND NOT seqcycle AND seqmin = 1 AND seqmax IN (32767, 2147483647, 9223372036854775807))
-ORDER BY attrelid, attidentity = '', attnum;
-GRANT SELECT ON mirror_counters TO PUBLIC;
+-- The one column of a table that becomes MySQL's AUTO_INCREMENT column, with its sequence. Identities come first.
+CREATE FUNCTION mirror_find_counter(relation oid, OUT number int2, OUT sequence oid, OUT start bigint)
+STABLE LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT attnum, seqrelid, seqstart INTO number, sequence, start
+    FROM pg_depend
+    JOIN pg_sequence ON seqrelid = objid
+    JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid)
+    LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
+    WHERE (classid, refclassid, refobjid) = ('pg_class'::regclass, 'pg_class'::regclass, relation) AND (attidentity <> '' OR (
+        attnotnull AND atttypid::regtype::text IN ('smallint', 'integer', 'bigint', 'numeric', 'real', 'double precision')
+        AND pg_get_expr(adbin, adrelid) = format('nextval(%L::regclass)', seqrelid::regclass)
+        AND seqincrement = 1 AND NOT seqcycle AND seqmin = 1 AND seqmax IN (32767, 2147483647, 9223372036854775807)))
+    ORDER BY attidentity = '', attnum LIMIT 1;
+END $$;
+
+CREATE FUNCTION mirror_name_cast(source oid, target oid) RETURNS text STABLE LANGUAGE sql
+RETURN format('(%s AS %s)', format_type(source, NULL), format_type(target, NULL));
+
+-- Returns the objects that go, or lose a part other than a foreign key, if some are dropped. `dropped` has the kind and
+-- identity of each. A table, view or sequence also comes with its quoted name.
+CREATE FUNCTION mirror_find_dependents(dropped json) RETURNS TABLE (kind text, identity text, relation text)
+STABLE LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY WITH RECURSIVE seeds (kind, name) AS (SELECT pair->>0, pair->>1 FROM json_array_elements(dropped) pair),
+    reached (catalog, id) AS (
+        SELECT 'pg_class'::regclass::oid, mirror_to_regclass(name)::oid FROM seeds s WHERE s.kind IN ('RELATION', 'VIEW', 'SEQUENCE')
+        UNION SELECT 'pg_type'::regclass, to_regtype(name) FROM seeds s WHERE s.kind IN ('TYPE', 'DOMAIN')
+        UNION SELECT 'pg_namespace'::regclass, to_regnamespace(name) FROM seeds s WHERE s.kind = 'SCHEMA'
+        UNION SELECT tableoid, oid FROM seeds s, pg_extension WHERE s.kind = 'EXTENSION' AND name = quote_ident(extname)
+        UNION SELECT tableoid, oid FROM seeds s, pg_cast WHERE s.kind = 'CAST' AND oid >= 16384 AND name = mirror_name_cast(castsource, casttarget)
+        UNION SELECT tableoid, oid FROM seeds s, pg_proc
+            WHERE s.kind IN ('FUNCTION', 'PROCEDURE', 'AGGREGATE') AND oid >= 16384 AND name = oid::regprocedure::text
+        UNION SELECT tableoid, oid FROM seeds s, pg_operator WHERE s.kind = 'OPERATOR' AND oid >= 16384 AND name = oid::regoperator::text
+        UNION SELECT owner.* FROM reached JOIN pg_depend ON (refclassid, refobjid) = (catalog, id), LATERAL (
+            SELECT classid, objid WHERE classid::regclass::text NOT IN ('pg_rewrite', 'pg_attrdef', 'pg_trigger', 'pg_constraint')
+            UNION ALL SELECT 'pg_class'::regclass, ev_class FROM pg_rewrite WHERE (tableoid, oid) = (classid, objid)
+            UNION ALL SELECT 'pg_class'::regclass, adrelid FROM pg_attrdef WHERE (tableoid, oid) = (classid, objid)
+            UNION ALL SELECT 'pg_class'::regclass, tgrelid FROM pg_trigger WHERE (tableoid, oid) = (classid, objid) AND NOT tgisinternal
+            UNION ALL SELECT 'pg_class'::regclass, indrelid FROM pg_index WHERE (classid, indexrelid) = ('pg_class'::regclass, objid)
+            UNION ALL SELECT 'pg_type'::regclass, reltype FROM pg_class WHERE (tableoid, oid) = (classid, objid) AND relkind = 'c'
+            UNION ALL SELECT CASE contypid WHEN 0 THEN 'pg_class' ELSE 'pg_type' END::regclass, greatest(conrelid, contypid)
+                FROM pg_constraint WHERE (tableoid, oid) = (classid, objid) AND contype <> 'f') owner)
+    SELECT named.* FROM reached, LATERAL (
+        SELECT CASE relkind WHEN 'v' THEN 'VIEW' WHEN 'S' THEN 'SEQUENCE' END, c.oid::regclass::text,
+            format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""'))
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE (c.tableoid, c.oid) = (catalog, id)
+        UNION ALL SELECT CASE typtype WHEN 'd' THEN 'DOMAIN' ELSE 'TYPE' END, format_type(oid, NULL), NULL
+            FROM pg_type WHERE (tableoid, oid) = (catalog, id)
+        UNION ALL SELECT CASE prokind WHEN 'p' THEN 'PROCEDURE' WHEN 'a' THEN 'AGGREGATE' ELSE 'FUNCTION' END, oid::regprocedure::text, NULL
+            FROM pg_proc WHERE (tableoid, oid) = (catalog, id)
+        UNION ALL SELECT 'OPERATOR', oid::regoperator::text, NULL FROM pg_operator WHERE (tableoid, oid) = (catalog, id)
+        UNION ALL SELECT 'CAST', mirror_name_cast(castsource, casttarget), NULL FROM pg_cast WHERE (tableoid, oid) = (catalog, id)
+        UNION ALL SELECT 'EXTENSION', quote_ident(extname), NULL FROM pg_extension WHERE (tableoid, oid) = (catalog, id)) named;
+END $$;
+
+CREATE PROCEDURE mirror_drop(name text) LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format('DROP %s IF EXISTS %s CASCADE', coalesce(
+        (SELECT CASE relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' END FROM pg_class WHERE oid = mirror_to_regclass(name)),
+        'TABLE'), name);
+END $$;
+
+CREATE PROCEDURE mirror_require_types(name text, types text) LANGUAGE plpgsql AS $$
+BEGIN
+    IF types <> (SELECT string_agg(format_type(atttypid, atttypmod), ', ' ORDER BY attnum) FROM pg_attribute
+                 WHERE attrelid = mirror_to_regclass(name) AND attnum > 0) THEN
+        RAISE datatype_mismatch;
+    END IF;
+END $$;

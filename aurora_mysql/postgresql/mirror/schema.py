@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 
 from aurora_mysql.catalog.model import Catalog, Index, Table, View
 from aurora_mysql.catalog.postgresql import PostgresqlObject
 from aurora_mysql.errors import StalePlanError
+from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.tree import Node, walk
 
@@ -45,9 +47,14 @@ class Relation:
     oid: int
     source: Table | View
     attributes: Mapping[int, Attribute]
+    schema: str
     name: str
     index_names: Mapping[str, str]
     constraints: Mapping[int, Index]
+
+    @property
+    def qualified_name(self) -> str:
+        return f"{quote_name(self.schema)}.{quote_name(self.name)}"
 
 
 @dataclass(frozen=True, eq=False)
@@ -57,15 +64,29 @@ class MirrorSchema:
     Attributes:
         sequences: the definition of each sequence, or the table whose AUTO_INCREMENT counter it stands for.
         views: the query of each view that was created through this endpoint. These are not among `relations`.
-        added: the types, functions and operators that are not built in, if there may be any.
+        added: the types, functions and operators that are not built in.
+        generation: it grows with each update of the mirror.
+        has_parsed_table_uses: a function may use tables in a way that its session doesn't see.
+        omitted_objects: the identities of those that PostgreSQL has rejected, usually because they use a hidden table.
     """
 
     catalog: Catalog
     relations: Mapping[int, Relation]
     sequences: Mapping[int, Table | PostgresqlObject]
     views: Mapping[int, str]
-    added: Builtins | None
+    added: Builtins
     last_system_oid: int
+    generation: int
+    has_parsed_table_uses: bool
+    omitted_objects: Collection[str]
+
+    @cached_property
+    def _relations_by_name(self) -> dict[tuple[str, str], Relation]:
+        return {(one.source.database, one.source.name): one for one in self.relations.values()}
+
+    def find_relation(self, table: Table) -> Relation | None:
+        """Return the relation that has the name of a table, unless the account can't see it."""
+        return self._relations_by_name.get((table.database, table.name))
 
     def find_user_tables(self, tree: Node) -> frozenset[int]:
         """Return the object ids of the engine's tables and views that a statement names.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.code.embedded_sql import OBJECT_TYPES
 import json
 from collections.abc import Mapping
 from contextlib import closing
@@ -10,6 +9,7 @@ from dataclasses import dataclass
 from importlib.resources import files
 from typing import Any
 
+from aurora_mysql.postgresql.code.embedded_sql import OBJECT_TYPES
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.process import MirrorProcess
@@ -27,7 +27,8 @@ SELECT (SELECT json_object_agg(oid, name) FROM mirror_refused) AS refused, max(o
     array_agg(oid::bigint) FILTER (WHERE name ~ '^pg_.*(relation|table|database)_size$|^pg_stat_.*(tables|live_tuples)$'
         OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data)$') AS measuring,
     array_agg(oid::bigint) FILTER (WHERE name ~ '^(mirror_)?set_config$') AS setting,
-    array_agg(name) FILTER (WHERE name ~ '^(to_reg|pg_get_|has_.*_privilege$)|_description$|^format_type$') AS describing
+    array_agg(name) FILTER (WHERE name ~ '^(to_reg|pg_get_|has_.*_privilege$)|_description$|^format_type$'
+        OR name ~ '^pg_.*(relation|table|database)_size$|^pg_is_in_recovery$') AS describing
 FROM objects"""
 
 

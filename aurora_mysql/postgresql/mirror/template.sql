@@ -43,17 +43,19 @@ BEGIN
     RETURN result;
 END $$;
 
--- Runs each statement, and returns those that PostgreSQL rejects. A user's function may raise any error.
-CREATE FUNCTION mirror_try(statements json) RETURNS TABLE (statement text, code text) LANGUAGE plpgsql AS $$
+-- Runs each statement, and returns the positions of those that PostgreSQL rejects. A function may raise any error.
+CREATE FUNCTION mirror_try(statements json) RETURNS SETOF int LANGUAGE plpgsql AS $$
+DECLARE
+    statement text;
+    number int := 0;
 BEGIN
     FOR statement IN SELECT json_array_elements_text(statements) LOOP
         BEGIN
             EXECUTE statement;
         EXCEPTION WHEN lock_not_available OR deadlock_detected OR insufficient_resources OR system_error THEN RAISE;
-        WHEN OTHERS THEN
-            code := SQLSTATE;
-            RETURN NEXT;
+        WHEN OTHERS THEN RETURN NEXT number;
         END;
+        number := number + 1;
     END LOOP;
 END $$;
 

@@ -1,4 +1,4 @@
-"""Bring a mirror database up to date. A changed relation or object is dropped and created again.
+"""Bring a mirror database up to date. What can't change in place is dropped with its dependents, and created again.
 
 The definitions contain users' expressions, which PostgreSQL may evaluate, so they run with the account's own role.
 """
@@ -7,19 +7,27 @@ from __future__ import annotations
 
 import json
 import logging
-import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.postgresql.code.routines import define_trigger_function, read_routine
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.lexer import quote_name
-from aurora_mysql.postgresql.mirror.builtins import Builtins, load_user_objects
+from aurora_mysql.postgresql.lexer import quote_literal
+from aurora_mysql.postgresql.mirror.alterations import (
+    Alteration,
+    can_replace,
+    is_same_object,
+    name_trigger_function,
+    plan_alteration,
+    write_object,
+)
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.definitions import Definition
-from aurora_mysql.postgresql.mirror.schema import Attribute, MirrorSchema, Relation
-from aurora_mysql.postgresql.mirror.template import fetch_objects
+from aurora_mysql.postgresql.mirror.descriptions import RELATION_KINDS, Descriptions, qualify_object
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 
 log = logging.getLogger(__name__)
 
@@ -31,19 +39,11 @@ _END_LOCK_HOLDERS = """
 SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_class c ON c.oid = relation
 WHERE database = (SELECT oid FROM mirror_pg_database WHERE datname = mirror_current_database())
     AND mirror_is_user_schema(relnamespace) AND pid <> pg_backend_pid()"""
-_DESCRIBE = """
-SELECT name, oid::bigint, CASE relkind WHEN 'v' THEN pg_get_viewdef(oid) END AS query,
-    ARRAY(SELECT json_build_array(base.oid::bigint, base.typmod, attidentity = 'a', attgenerated <> '',
-              format_type(atttypid, atttypmod), atttypid::bigint * (typtype = 'd')::int, pg_get_expr(typdefaultbin, 0))
-          FROM pg_attribute JOIN pg_type t ON t.oid = atttypid, mirror_find_base(atttypid, atttypmod) base
-          WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum) AS attributes,
-    (SELECT json_object_agg(conname, oid::bigint) FROM pg_constraint
-     WHERE conrelid = c.oid AND contype IN ('p', 'u')) AS keys
-FROM json_array_elements_text($1) name JOIN pg_class c ON c.oid = mirror_to_regclass(name)"""
 #: A type and its array type have these object ids plus twice the id of their definition. The mirror's own stay below.
 _FIRST_TYPE_OID = 1_000_000_000
-_RELATION_KINDS = ("VIEW", "SEQUENCE")
-_Key = tuple[str, str, str]
+#: An object's key is its kind and identity. That of a table or a MySQL view has this kind, and its qualified name.
+_RELATION = "RELATION"
+_Key = tuple[str, str]
 
 
 class Connections(NamedTuple):
@@ -51,173 +51,296 @@ class Connections(NamedTuple):
     superuser: MirrorConnection
 
 
+@dataclass
+class _Changes:
+    """One update drops what is `obsolete`, creates what is `missing`, and changes the rest in place."""
+
+    obsolete: set[_Key] = field(default_factory=set)
+    missing: set[_Key] = field(default_factory=set)
+    alterations: dict[str, Alteration] = field(default_factory=dict)
+    replaced: set[_Key] = field(default_factory=set)
+
+    def list_touched(self) -> set[_Key]:
+        return {*self.obsolete, *self.missing, *self.replaced, *((_RELATION, name) for name in self.alterations)}
+
+
 class Contents:
     """The relations and objects that one mirror database has. After a failed update, the next one repeats the work."""
 
-    def __init__(self) -> None:
-        self.definitions: dict[str, Definition] = {}
-        self._objects: dict[_Key, PostgresqlObject] = {}
-        #: The statements that drop what is obsolete or may be incomplete.
-        self._drops: set[str] = set()
-        self._descriptions: dict[str, dict[str, Any]] = {}
-        self._added: Builtins | None = None
+    def __init__(self, account: tuple[str, str], session_names: Collection[str]) -> None:
+        self._account = account
+        self._session_names = session_names
+        self.descriptions = Descriptions()
+        self._definitions: Mapping[str, Definition] = {}
+        self._objects: Mapping[_Key, PostgresqlObject] = {}
+        #: These may be incomplete, so the next update drops them.
+        self._doubtful: set[_Key] = set()
+        #: The statements that PostgreSQL has rejected, which may succeed once what they use exists.
+        self._rejected: dict[_Key, list[str]] = {}
 
     def matches(self, wanted: Mapping[str, Definition], objects: Mapping[_Key, PostgresqlObject]) -> bool:
-        has_objects = self._objects.keys() == objects.keys() and not self._list_changed(objects)
-        return not self._drops and self.definitions == wanted and has_objects
+        return not self._compare(wanted, objects).list_touched()
 
     async def update(
         self, connections: Connections, wanted: Mapping[str, Definition], objects: Mapping[_Key, PostgresqlObject]
     ) -> None:
-        self._forget_obsolete(wanted, objects)
-        added = {name: new for name, new in wanted.items() if name not in self.definitions}
-        new_objects = [new for key, new in objects.items() if key not in self._objects]
-        # A sequence would be dropped with the table that owns it, and take the defaults of other tables along.
-        kept_sequences = [one for one in self._objects.values() if one.kind == "SEQUENCE" and len(one.statements) > 1]
-        statements = [*(f"ALTER SEQUENCE {one.identity} OWNED BY NONE" for one in kept_sequences), *self._drops]
-        self._drops.update(map(_build_drop, added.values()), map(_build_drop, new_objects))
-        await _run(connections, statements)
-        await _create_objects(connections, new_objects)
-        await _run(connections, _list_statements(added, wanted))
-        await _complete_objects(connections, objects.values())
-        await self._describe(connections.superuser, added.values(), objects.values())
-        self.definitions, self._objects = dict(wanted), dict(objects)
-        self._drops.clear()
+        while touched := (changes := self._compare(wanted, objects)).list_touched():
+            if changes.obsolete:
+                await self._add_dependents(connections.superuser, changes, wanted, objects)
+                touched = changes.list_touched()
+            self._doubtful |= touched
+            self.descriptions.mark_altered(changes.alterations)
+            failed = await self._apply(connections, changes, wanted, objects)
+            self._definitions = wanted
+            self._objects = objects
+            names = [name for kind, name in self._doubtful - failed if kind == _RELATION]
+            has_objects = any(kind != _RELATION for kind, _ in (*self._doubtful, *self._rejected))
+            await self.descriptions.update(
+                connections.superuser, names, wanted, objects.values() if has_objects else None
+            )
+            self._doubtful = failed
 
-    def _list_changed(self, objects: Mapping[_Key, PostgresqlObject]) -> list[PostgresqlObject]:
-        pairs = [(old, objects.get(key)) for key, old in self._objects.items()]
-        return [old for old, new in pairs if new is None or (new.id, new.statements) != (old.id, old.statements)]
+    def build_schema(self, catalog: Catalog, last_oid: int) -> MirrorSchema:
+        omitted = {identity for kind, identity in self._rejected if kind != _RELATION}
+        return self.descriptions.build_schema(catalog, last_oid, omitted)
 
-    def _forget_obsolete(self, wanted: Mapping[str, Definition], objects: Mapping[_Key, PostgresqlObject]) -> None:
-        """Add to the drops what has changed, and what may depend on a changed object."""
-        obsolete = {name for name, old in self.definitions.items() if wanted.get(name) != old}
-        pending = self._list_changed(objects)
-        while pending:
-            if (old := self._objects.pop(pending.pop().key, None)) is None:
-                continue
-            self._drops.add(_build_drop(old))
-            if old.kind != "VIEW":  # only views depend on views, and every update replaces those
-                word = "" if old.kind == "EXTENSION" else re.split("['\"]", old.name)[0]
-                obsolete.update(name for name, one in self.definitions.items() if _mentions(one, word))
-                pending += [one for one in self._objects.values() if _mentions(one, word)]
-        for name in obsolete:
-            definition = self.definitions.pop(name)
-            self._descriptions.pop(name, None)
-            self._descriptions.pop(definition.qualify(definition.sequence_name), None)
-            self._drops.add(_build_drop(definition))
+    def _compare(self, wanted: Mapping[str, Definition], objects: Mapping[_Key, PostgresqlObject]) -> _Changes:
+        changes = _Changes(obsolete=set(self._doubtful))
+        changes.obsolete.update((_RELATION, name) for name in self._definitions.keys() - wanted.keys())
+        for name in [name for name, new in wanted.items() if self._definitions.get(name) is not new]:
+            if name not in self._definitions:
+                changes.missing.add((_RELATION, name))
+            elif (alteration := plan_alteration(self._definitions[name], wanted[name])) is None:
+                changes.obsolete.add((_RELATION, name))
+            else:
+                changes.alterations[name] = alteration
+        if objects is not self._objects:
+            changes.obsolete |= self._objects.keys() - objects.keys()
+            for key, new in objects.items():
+                if (old := self._objects.get(key)) is None:
+                    changes.missing.add(key)
+                elif old is not new and not is_same_object(old, new):
+                    (changes.replaced if can_replace(old, new) else changes.obsolete).add(key)
+        return changes
 
-    async def _describe(
-        self, connection: MirrorConnection, added: Collection[Definition], objects: Collection[PostgresqlObject]
-    ) -> None:
-        names = [new.qualify(name) for new in added for name in (new.name, new.sequence_name) if name]
-        for name in [name for name, description in self._descriptions.items() if description.get("is_object")]:
-            del self._descriptions[name]
-        relations = [_qualify(one) for one in objects if one.kind in _RELATION_KINDS]
-        for is_object, group in ((False, names), (True, relations)):
-            for batch in _encode_batches(group):
-                for row in await fetch_objects(connection, _DESCRIBE, batch):
-                    self._descriptions.setdefault(row["name"], {**row, "is_object": is_object})
-        self._added = await load_user_objects(connection) if objects else None
-
-    def build_schema(
+    async def _add_dependents(
         self,
-        catalog: Catalog,
-        definitions: Mapping[str, Definition],
-        objects: Iterable[PostgresqlObject],
-        last_oid: int,
-    ) -> MirrorSchema:
-        relations, views, sequences = {}, {}, dict[int, Table | PostgresqlObject]()
-        for name, definition in definitions.items():
-            if description := self._descriptions.get(name):
-                relations[description["oid"]] = _build_relation(definition, description)
-            sequence = self._descriptions.get(definition.qualify(definition.sequence_name))
-            if isinstance(definition.source, Table) and sequence:
-                sequences[sequence["oid"]] = definition.source
-        for one in objects:
-            description = self._descriptions.get(_qualify(one)) if one.kind in _RELATION_KINDS else None
-            if description and description["is_object"] and one.kind == "VIEW":
-                views[description["oid"]] = description["query"]
-            elif description and description["is_object"]:
-                sequences[description["oid"]] = one
-        return MirrorSchema(catalog, relations, sequences, views, self._added, last_oid)
+        connection: MirrorConnection,
+        changes: _Changes,
+        wanted: Mapping[str, Definition],
+        objects: Mapping[_Key, PostgresqlObject],
+    ) -> None:
+        """Extend the changes by what CASCADE will drop or damage."""
+        sql = "SELECT * FROM pg_catalog.mirror_find_dependents($1)"
+        response = await connection.query_prepared(sql, [json.dumps(list(changes.obsolete))])
+        for kind, identity, relation in response.decode_rows():
+            if (str(kind), str(identity)) in self._objects:
+                changes.obsolete.add((str(kind), str(identity)))
+            elif relation is not None and relation in self._definitions:
+                changes.obsolete.add((_RELATION, relation))
+        for kind, name in changes.obsolete:
+            changes.replaced.discard((kind, name))
+            changes.alterations.pop(name if kind == _RELATION else "", None)
+            if name in wanted if kind == _RELATION else (kind, name) in objects:
+                changes.missing.add((kind, name))
+
+    async def _apply(
+        self,
+        connections: Connections,
+        changes: _Changes,
+        wanted: Mapping[str, Definition],
+        objects: Mapping[_Key, PostgresqlObject],
+    ) -> set[_Key]:
+        """Make the changes, and return what could not be changed in place."""
+        await self._replace_trigger_functions(connections.superuser, changes, objects)
+        script = _Script(connections)
+        self._add_removals(script, changes)
+        new_objects = sorted(
+            (objects[key] for key in {*changes.missing, *changes.replaced} & objects.keys()), key=_rank
+        )
+        for one in new_objects:
+            if one.kind != "VIEW":
+                self._add_object(script, one, changes)
+        created = {name: wanted[name] for kind, name in changes.missing if kind == _RELATION}
+        self._add_relations(script, changes, created, wanted)
+        for one in new_objects:
+            if one.kind == "VIEW":
+                self._add_object(script, one, changes)
+        self._add_retries(script, [*created, *changes.alterations], has_new_objects=bool(new_objects))
+        rejected = await script.run()
+        # A materialized view becomes a table only if its query still fails when all else exists.
+        for name, new in created.items():
+            if new.kind == "MATERIALIZED VIEW" and _Step((_RELATION, name), new.creations[0]) in rejected:
+                rejected.remove(_Step((_RELATION, name), new.creations[0]))
+                script.add((_RELATION, name), new.creations[1:])
+        if script.steps:
+            script.steps += rejected
+            rejected = await script.run()
+        for step in rejected:
+            if not step.is_required and not step.statement.startswith(("CREATE TABLE ", "DROP ")):
+                self._rejected.setdefault(step.key, []).append(step.statement)
+        return {step.key for step in rejected if step.is_required}
+
+    async def _replace_trigger_functions(
+        self, connection: MirrorConnection, changes: _Changes, objects: Mapping[_Key, PostgresqlObject]
+    ) -> None:
+        def select(keys: Iterable[_Key], source: Mapping[_Key, PostgresqlObject]) -> list[PostgresqlObject]:
+            functions = (source[key] for key in keys if key[0] == "FUNCTION" and key in source)
+            return [one for one in functions if read_routine(one.statements[0]).is_trigger]
+
+        new = {name_trigger_function(one): one for one in select([*changes.missing, *changes.replaced], objects)}
+        old = set(map(name_trigger_function, select(changes.obsolete, self._objects)))
+        statements = [f"DROP FUNCTION IF EXISTS {name}" for name in old - new.keys()]
+        statements += [
+            define_trigger_function(one.statements[0], name, self._session_names) for name, one in new.items()
+        ]
+        await _run(Connections(connection, connection), statements)
+
+    def _add_removals(self, script: _Script, changes: _Changes) -> None:
+        removed = [((_RELATION, name), one) for name, each in changes.alterations.items() for one in each.removed]
+        for key, detail in sorted(removed, key=lambda pair: not pair[1].parent):
+            if detail.statement in self._rejected.get(key, ()):
+                self._rejected[key].remove(detail.statement)
+            else:
+                script.add(key, [detail.undo], is_required=True)
+        for key in (*changes.obsolete, *changes.replaced):
+            self._rejected.pop(key, None)
+        for kind, name in changes.obsolete:
+            drop = (
+                f"CALL mirror_drop({quote_literal(name)})"
+                if kind == _RELATION
+                else f"DROP {kind} IF EXISTS {name} CASCADE"
+            )
+            script.add((kind, name), [drop], may_repeat=False)
+
+    def _add_object(self, script: _Script, one: PostgresqlObject, changes: _Changes) -> None:
+        key = one.kind, one.identity
+        first, *rest = write_object(one, self._account, self._session_names)
+        if key in changes.replaced:
+            first += f"; COMMENT ON {one.kind} {one.identity} IS NULL"
+        oid = _FIRST_TYPE_OID + 2 * one.id if one.kind in ("TYPE", "DOMAIN") else 0
+        script.steps.append(_Step(key, first, is_required=key in changes.replaced, type_oid=oid))
+        script.add(key, rest, is_late=True)
+
+    def _add_relations(
+        self, script: _Script, changes: _Changes, created: Mapping[str, Definition], wanted: Mapping[str, Definition]
+    ) -> None:
+        details = [(name, one) for name, new in created.items() for one in (*new.details, *new.foreign_keys)]
+        for name, new in sorted(created.items(), key=lambda item: item[1].kind == "MATERIALIZED VIEW"):
+            script.add(
+                (_RELATION, name),
+                new.creations[: 1 if new.kind == "MATERIALIZED VIEW" else None],
+                may_repeat=new.kind != "TABLE",
+            )
+        for name, alteration in changes.alterations.items():
+            script.add((_RELATION, name), alteration.statements, is_required=True)
+            details += [(name, one) for one in alteration.added]
+        # The keys of other tables were dropped with their parent.
+        dropped = {name for name in created if (_RELATION, name) in changes.obsolete}
+        for name, child in wanted.items() if dropped else ():
+            details += [(name, key) for key in child.foreign_keys if key.parent in dropped]
+        restricted = {one.parent for _, one in details if one.parent and wanted[one.parent].grants}
+        for name in restricted:
+            script.add((_RELATION, name), [f"GRANT REFERENCES ON {name} TO CURRENT_USER"])
+        for name, detail in sorted(dict.fromkeys(details), key=lambda pair: bool(pair[1].parent)):
+            script.add((_RELATION, name), [detail.statement])
+        for name in {*created, *restricted}:
+            script.add((_RELATION, name), wanted[name].grants, is_late=True)
+
+    def _add_retries(self, script: _Script, changed_names: Sequence[str], *, has_new_objects: bool) -> None:
+        planned = {step.statement for step in script.steps}
+        for key, statements in list(self._rejected.items()):
+            may_succeed = has_new_objects or key[0] != _RELATION
+            if may_succeed or any(name in statement for statement in statements for name in changed_names):
+                script.add(key, [one for one in self._rejected.pop(key) if one not in planned])
 
 
-def select_objects(catalog: Catalog, database: str, definitions: Collection[str] = ()) -> dict[_Key, PostgresqlObject]:
-    """Return the objects of a database in the order of their creation, except those whose names MySQL has taken."""
-    own = sorted((one for key, one in catalog.objects.items() if key[0] == database), key=lambda one: one.id)
-    own.sort(key=lambda one: one.kind not in ("SCHEMA", "EXTENSION"))  # an older object may have moved into them
-    return {one.key: one for one in own if one.kind not in _RELATION_KINDS or _qualify(one) not in definitions}
+class _Step(NamedTuple):
+    """A statement belongs to the object `key`, which is created again if a step that `is_required` fails."""
+
+    key: _Key
+    statement: str
+    is_required: bool = False
+    may_repeat: bool = True
+    #: The object id for the type that the statement creates.
+    type_oid: int = 0
 
 
-def _qualify(definition: PostgresqlObject) -> str:
-    return f"{quote_name(definition.schema)}.{quote_name(definition.name)}"
+class _Script:
+    """Runs statements in as few transactions as possible, so that other sessions rarely see a part of an update."""
+
+    def __init__(self, connections: Connections) -> None:
+        self._connections = connections
+        self.steps: list[_Step] = []
+        self._late_steps: list[_Step] = []
+
+    def add(
+        self,
+        key: _Key,
+        statements: Iterable[str],
+        *,
+        is_required: bool = False,
+        may_repeat: bool = True,
+        is_late: bool = False,
+    ) -> None:
+        steps = self._late_steps if is_late else self.steps
+        steps += [_Step(key, statement, is_required, may_repeat and not is_required) for statement in statements]
+
+    async def run(self) -> list[_Step]:
+        """Return the steps that still fail when no other one succeeds. A view can be older than the views it reads."""
+        pending = [*self.steps, *self._late_steps]
+        self.steps = []
+        self._late_steps = []
+        abandoned: list[_Step] = []
+        while pending:
+            failed = await self._run_once(pending)
+            if len(failed) == len(pending):
+                break
+            abandoned += [step for step in failed if not step.may_repeat]
+            pending = [step for step in failed if step.may_repeat]
+        if abandoned or pending:
+            log.debug("PostgreSQL rejects %d statements of a mirror's update", len(abandoned) + len(pending))
+        return [step for step in (*abandoned, *pending) if step.may_repeat or step.is_required]
+
+    async def _run_once(self, steps: Sequence[_Step]) -> list[_Step]:
+        failed: list[_Step] = []
+        start = 0
+        for end, last in enumerate(steps, 1):
+            if last.type_oid or end == len(steps):
+                numbers = await _run(self._connections, [step.statement for step in steps[start:end]])
+                failed += [steps[start + number] for number in numbers]
+                start = end
+            if last.type_oid and failed[-1:] != [last]:
+                sql = "SELECT mirror_renumber_type($1, $2)"
+                await self._connections.superuser.query(sql, [last.key[1], str(last.type_oid)])
+        return failed
 
 
-def _mentions(definition: Definition | PostgresqlObject, word: str) -> bool:
-    return any(word in statement for statement in definition.statements)
+def select_objects(catalog: Catalog, database: str, definitions: Collection[str]) -> dict[_Key, PostgresqlObject]:
+    """Return the objects of a database, except those whose names MySQL has taken."""
+    return {
+        key[1:]: one
+        for key, one in catalog.objects.items()
+        if key[0] == database and (one.kind not in RELATION_KINDS or qualify_object(one) not in definitions)
+    }
 
 
-def _build_drop(definition: Definition | PostgresqlObject) -> str:
-    name = definition.qualified_name if isinstance(definition, Definition) else definition.identity
-    return f"DROP {definition.kind} IF EXISTS {name} CASCADE"
+def _rank(one: PostgresqlObject) -> tuple[bool, int]:
+    return one.kind not in ("SCHEMA", "EXTENSION"), one.id  # An older object may have moved into those.
 
 
-async def _create_objects(connections: Connections, objects: Iterable[PostgresqlObject]) -> None:
-    statements = []
-    for new in objects:
-        if new.kind != "VIEW":
-            statements.append(new.statements[0])
-        if new.kind in ("TYPE", "DOMAIN"):
-            await _run(connections, statements)
-            statements = []
-            oid = str(_FIRST_TYPE_OID + 2 * new.id)
-            await connections.superuser.query("SELECT mirror_renumber_type($1, $2)", [new.identity, oid])
-    await _run(connections, statements)
-
-
-def _list_statements(added: Mapping[str, Definition], wanted: Mapping[str, Definition]) -> list[str]:
-    keys = [key for name, child in wanted.items() for key in child.foreign_keys if name in added or key[0] in added]
-    restricted = {parent for parent, _ in keys if wanted[parent].grants}
-    statements = [statement for new in added.values() for statement in new.statements]
-    statements += _list_shared_defaults(added, wanted)
-    statements += [f"GRANT REFERENCES ON {name} TO CURRENT_USER" for name in restricted]
-    statements += [statement for _, statement in keys]
-    return statements + [statement for name in {*added, *restricted} for statement in wanted[name].grants]
-
-
-def _list_shared_defaults(added: Mapping[str, Definition], wanted: Mapping[str, Definition]) -> list[str]:
-    """Return the defaults that use the sequence of an added table. They came before it, or were dropped with it."""
-    sequences = [re.split("['\"]", new.sequence_name)[0] for new in added.values() if new.sequence_name]
-    calls = [one for table in wanted.values() for one in table.statements if "nextval(" in one] if sequences else []
-    defaults = [one for one in calls if one.startswith("ALTER TABLE") and " SET DEFAULT " in one]
-    return [default for default in defaults if any(name in default for name in sequences)]
-
-
-async def _complete_objects(connections: Connections, objects: Collection[PostgresqlObject]) -> None:
-    """Create what may have been dropped with a table. A view can be older than the views that it reads."""
-    pending = [
-        statement for one in objects for statement in one.statements[0 if one.kind in ("VIEW", "FUNCTION") else 1 :]
-    ]
-    while pending and len(failed := await _run(connections, pending)) < len(pending):
-        pending = failed
-
-
-async def _run(connections: Connections, statements: Sequence[str]) -> list[str]:
-    """Run statements, and return those that PostgreSQL rejects."""
+async def _run(connections: Connections, statements: Sequence[str]) -> list[int]:
+    """Run statements, and return the positions of those that PostgreSQL rejects."""
+    valid = [text.replace("\0", "\ufffd").encode(errors="replace").decode() for text in statements]
     failed = []
-    for batch in _encode_batches(statements):
-        failed += await _run_batch(connections, batch)
+    for start in range(0, len(valid), _BATCH_SIZE):
+        failed += [start + at for at in await _run_batch(connections, json.dumps(valid[start : start + _BATCH_SIZE]))]
     return failed
 
 
-def _encode_batches(texts: Sequence[str]) -> list[str]:
-    valid = [text.replace("\0", "\ufffd").encode(errors="replace").decode() for text in texts]
-    return [json.dumps(valid[start : start + _BATCH_SIZE]) for start in range(0, len(valid), _BATCH_SIZE)]
-
-
-async def _run_batch(connections: Connections, batch: str) -> list[str]:
+async def _run_batch(connections: Connections, batch: str) -> list[int]:
     """Run statements. As on a PostgreSQL standby, sessions whose locks delay them for too long are ended."""
-    sql = "SELECT * FROM mirror_try($1)"
+    sql = "SELECT * FROM pg_catalog.mirror_try($1)"
     try:
         response = await connections.owner.query(sql, [batch])
     except PgError as error:
@@ -225,16 +348,4 @@ async def _run_batch(connections: Connections, batch: str) -> list[str]:
             raise
         await connections.superuser.query(_END_LOCK_HOLDERS)
         response = await connections.owner.query(sql, [batch])
-    rows = response.decode_rows()
-    if rows:
-        log.info("the mirror omits definitions that PostgreSQL rejects: %s", [sqlstate for _, sqlstate in rows])
-    return [str(statement) for statement, _ in rows]
-
-
-def _build_relation(definition: Definition, description: Mapping[str, Any]) -> Relation:
-    columns = zip(definition.columns, definition.positions, description["attributes"], strict=True)
-    attributes = {number: Attribute(name, position, *rest) for number, (name, position, rest) in enumerate(columns, 1)}
-    source, keys, index_names = definition.source, description["keys"] or {}, definition.index_names
-    indexes = source.indexes if isinstance(source, Table) else ()
-    constraints = {keys[name]: index for index in indexes if (name := index_names.get(index.name)) in keys}
-    return Relation(description["oid"], source, attributes, definition.name, index_names, constraints)
+    return [int(str(number)) for (number,) in response.decode_rows()]

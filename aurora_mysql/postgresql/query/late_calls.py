@@ -1,18 +1,19 @@
-"""Call the functions of a select list after DuckDB has finished the query, so that they can run statements."""
+"""Call the functions of a select list after DuckDB has finished the query, so that each call happens once, and can run statements."""
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql import types
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 from typing import Any, Self
 
 from aurora_mysql.engine.transaction.write_input import RowCollector, read_batches
+from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.evaluator import Evaluator, make_input
 from aurora_mysql.postgresql.query.runner import Query
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
+from aurora_mysql.postgresql.translate.expressions import has_effects
 from aurora_mysql.postgresql.translate.scope import identify
 from aurora_mysql.postgresql.tree import ARRAY, SCALAR, Node, get_type, walk
 
@@ -30,16 +31,18 @@ class LateCalls:
         keys = [target for target in targets if target["ressortgroupref"]]
         self._keys = {identify(target["expr"]) for target in keys}
         nodes = [self._replace_inputs(target["expr"]) for target in targets if not target["resjunk"]]
-        inputs = [{"node": "TARGETENTRY", "expr": node, "ressortgroupref": 0, "resjunk": False} for node in self._inputs]
+        inputs = [
+            {"node": "TARGETENTRY", "expr": node, "ressortgroupref": 0, "resjunk": False} for node in self._inputs
+        ]
         self._query = Query(statement, {**tree, "targetList": [*inputs, *({**key, "resjunk": True} for key in keys)]})
         self._evaluator = Evaluator(statement, nodes)
 
     @classmethod
     def try_build(cls, statement: Statement, builtins: Builtins) -> Self | None:
-        """Return None unless the select list may use tables, and nothing else needs its values."""
+        """Return None unless the select list may use tables or has effects, and nothing else needs its values."""
         tree = statement.tree
         assert tree is not None
-        calling = [target for target in tree["targetList"] or () if may_use_tables(target, builtins)]
+        calling = [target for target in tree["targetList"] or () if may_use_tables(target, builtins) or calls_effects(target, builtins)]
         is_needed_earlier = tree["hasTargetSRFs"] or any(target["ressortgroupref"] for target in calling)
         return cls(statement, tree, builtins) if calling and not is_needed_earlier else None
 
@@ -51,7 +54,9 @@ class LateCalls:
         kind = item["node"]
         if kind in (*_INPUT_TYPES, "SUBLINK") or (kind != "CONST" and identify(item) in self._keys):
             self._inputs.append(item)
-            return make_input(len(self._inputs), item[_INPUT_TYPES[kind]] if kind in _INPUT_TYPES else self._get_type(item))
+            return make_input(
+                len(self._inputs), item[_INPUT_TYPES[kind]] if kind in _INPUT_TYPES else self._get_type(item)
+            )
         return {name: self._replace_inputs(value) for name, value in item.items()}
 
     def _get_type(self, node: Node) -> int:
@@ -74,5 +79,11 @@ class LateCalls:
 
 
 def may_use_tables(root: object, builtins: Builtins) -> bool:
-    functions = (builtins.functions.get(node["funcid"]) for node in walk(root) if "funcid" in node)
+    functions = (builtins.functions.get(node.get("funcid", node.get("opfuncid", 0))) for node in walk(root))
     return any(function is not None and function.may_use_tables for function in functions)
+
+
+def calls_effects(root: object, builtins: Builtins) -> bool:
+    """Return True if an expression calls a built-in function such as pg_notify() or setval()."""
+    functions = (builtins.functions.get(node["funcid"]) for node in walk(root) if "funcid" in node)
+    return any(function is not None and has_effects(function) for function in functions)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.mirror.names import list_declared_columns
 from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.statement import Needs, Session, Statement
 from aurora_mysql.postgresql.tree import Node, walk
@@ -36,7 +37,9 @@ def collect_privileges(statement: Statement) -> Needs:
                 if field:
                     needs.add_columns(need, [get_source_name(relation, n) for n in list_columns(relation, node[field])])
     for source in _find_starred(statement):
-        names = [column.name for column in source.user_columns] if isinstance(source, Table) else source.columns
+        names = (
+            [column.name for column in list_declared_columns(source)] if isinstance(source, Table) else source.columns
+        )
         needs.add_columns(("SELECT", source.database, source.name), [STARRED, *names])
     return Needs(needs.collect())
 
@@ -63,6 +66,7 @@ def check_privileges(session: Session, needs: Needs) -> None:
     if ctx.statement.running is not None:
         for need in needs.contexts:
             ctx.statement.running.privileges |= need.privileges
+    session.transaction.record_reads(needs)
     catalog = session.executor.engine.catalog
     key = ctx.user.user, ctx.user.host, ctx.roles, catalog.version
     if needs.allowed_for != key:

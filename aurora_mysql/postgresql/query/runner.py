@@ -57,7 +57,7 @@ class Query:
         # An overflow must come before the first row, but one side of a union may return rows before the other starts.
         has_union = any(part.get("setOperations") for part in walk(node))
         self._precision = Precision.WIDE if has_union else Precision.NARROW
-        added = {} if statement.schema.added is None else statement.schema.added.functions
+        added = statement.schema.added.functions
         called = {part["funcid"] for part in walk(node) if part.get("funcid") in added} if added else ()
         self._may_write = any(added[oid].is_volatile and added[oid].may_use_tables for oid in called)
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.query.late_calls import LateCalls
-from aurora_mysql.postgresql.rows.results import read_all
 import asyncio
 from collections.abc import Sequence
 
@@ -11,8 +9,10 @@ from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.postgresql.bind.queries import list_targets
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.late_calls import LateCalls
 from aurora_mysql.postgresql.query.privileges import check_privileges, collect_privileges
 from aurora_mysql.postgresql.query.runner import Query
+from aurora_mysql.postgresql.rows.results import read_all
 from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
 
@@ -44,10 +44,9 @@ async def plan_rows(session: Session, statement: Statement) -> RowQuery | None:
 
 async def plan_query(session: Session, statement: Statement) -> QueryPlan:
     rows = await plan_rows(session, statement)
-    added = statement.schema.added
-    builtins = await load_builtins(session.mirror, added)
+    builtins = await load_builtins(session.mirror, statement.schema.added)
 
     def build() -> QueryPlan:
-        return QueryPlan(statement, rows, LateCalls.try_build(statement, builtins) if added and added.functions else None)
+        return QueryPlan(statement, rows, LateCalls.try_build(statement, builtins))
 
     return await asyncio.to_thread(build) if rows is None else build()

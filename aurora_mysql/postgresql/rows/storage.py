@@ -24,6 +24,7 @@ _JSON_TOKEN = re.compile(r'"(?>(?:[^"\\]++|\\.)*)"|-?\d[-+.\deE]*')
 _JSON_READ_SPECIAL = re.compile(r"e-?\d+(?:[,\]}]|$)|-0\.0+\b|\\u0000")
 _JSON_WRITE_SPECIAL = re.compile(r"\d\.|\d{19}")
 _JSON_DECIMAL = re.compile(r"-?\d{1,65}(\.\d{1,30})?")
+_STRING_TYPE = re.compile(r"character( varying)?\((\d+)\)(\[\])?")
 _TIME = re.compile(r"(-?)(\d+):(\d\d):([\d.]+)")
 #: MySQL pads, rounds or reinterprets values of these types without an error.
 _ADJUSTING_TYPES = frozenset(("enum", "set", "year", "bit", "binary", "tinytext", "text", "mediumtext"))
@@ -49,6 +50,10 @@ class ColumnCodec:
         self._max_length = column.type.length if is_shortened else None
         is_rounded = attribute.type_oid in types.FLOATS and column.type.scale is not None
         self._adjust = converter(column, strict=True) if is_rounded or column.type.name in _ADJUSTING_TYPES else None
+
+    @property
+    def is_generated(self) -> bool:
+        return is_generated(self.column)
 
     @property
     def accepts_text(self) -> bool:
@@ -81,9 +86,28 @@ class ColumnCodec:
         return unsupported(f'storing "{text[:64]}" in column "{self.attribute.name}"', hint)
 
 
+def is_generated(column: Column) -> bool:
+    """Return True if MySQL or the endpoint computes the column's values."""
+    declared = column.postgresql
+    return column.generated is not None or (declared is not None and bool(declared.generated or declared.key))
+
+
+def write_assignment_cast(expression: str, type_name: str, base_name: str) -> str:
+    """Return an expression with a type. Unlike an explicit cast, it refuses a string that is too long."""
+    match = _STRING_TYPE.fullmatch(base_name)
+    if match is None:
+        return f"({expression})::{type_name}"
+    function = '"varchar"' if match[1] else "bpchar"
+    fit = f"pg_catalog.{function}({{}}::{function}, {int(match[2]) + types.HEADER_BYTES}, false)"
+    if not match[3]:
+        return f"{fit.format(f'({expression})')}::{type_name}"
+    has_fitted = f"(SELECT count({fit.format('e')}) FROM pg_catalog.unnest(a) e) >= 0"
+    return f"(SELECT a::{type_name} FROM (SELECT ({expression})::text[]) s (a) WHERE {has_fitted})"
+
+
 def describe_long_key(name: str, stored: ColumnType) -> PgError:
     unit = "bytes" if stored.charset is None else "characters"
-    hint = "The string columns of a key share 768 characters."
+    hint = "The string columns of a primary or foreign key share 768 characters."
     return PgError("54000", f'a value of the key column "{name}" exceeds {stored.length} {unit}', hint=hint)
 
 

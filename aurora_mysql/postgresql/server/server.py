@@ -25,6 +25,7 @@ from aurora_mysql.postgresql.session.functions import SessionCaller
 from aurora_mysql.postgresql.session.native_statements import NativeCaches
 from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.recording import convert_exception
+from aurora_mysql.postgresql.session.serial_order import SerialOrder
 from aurora_mysql.postgresql.session.session import ClientSession, Shared
 from aurora_mysql.postgresql.session.settings import prepare_startup
 from aurora_mysql.session.mysql.channel_types import ProxiedClient
@@ -58,6 +59,7 @@ class PostgresqlServer:
         self._forward_cancel = forward_cancel
         self._mirror = MirrorKeeper(executor, in_memory=is_encrypted)
         self._cache, self._hub = StatementCache(), NotificationHub()
+        self._serial_order = SerialOrder()
         self._native_caches = NativeCaches(self._services)
         executor.engine.native.core.keep_key_changes()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -181,7 +183,12 @@ class PostgresqlServer:
         mirror = await database.connect({**prepare_startup(request.settings), **read_only})
         cleanup.callback(mirror.close)
         session = ClientSession(
-            self._executor, ctx, channel, mirror, database, Shared(databases, self._cache, self._hub)
+            self._executor,
+            ctx,
+            channel,
+            mirror,
+            database,
+            Shared(databases, self._cache, self._hub, self._serial_order),
         )
         mirror.caller = SessionCaller(session)
         cleanup.push_async_callback(session.transaction.close)

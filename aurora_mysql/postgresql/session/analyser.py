@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.session import analysis
 from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache, Templates
 from aurora_mysql.postgresql.session.mirrors import SessionMirrors

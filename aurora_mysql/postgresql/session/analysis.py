@@ -6,16 +6,19 @@ import asyncio
 import re
 from collections.abc import Sequence
 from functools import partial
+from itertools import takewhile
 
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import PgError, unsupported
-from aurora_mysql.postgresql.lexer import read_keyword
+from aurora_mysql.postgresql.lexer import read_keyword, split_tokens
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.session.cache import ENTRY_OVERHEAD_BYTES, CachedStatement
 from aurora_mysql.postgresql.session.recording import make_shape
 from aurora_mysql.postgresql.statement import Statement
-from aurora_mysql.postgresql.tree import DELETE, INSERT, RTE_SUBQUERY, SELECT, UPDATE, Node, parse_tree, walk
+from aurora_mysql.postgresql.tree import SELECT, UTILITY, Node, parse_tree, walk
 
 MAX_TREE_CHARS = 64 << 20
 _THREAD_THRESHOLD_CHARS = 16 << 10
@@ -25,7 +28,8 @@ _BYTES_PER_CHAR = 8
 _MAX_CACHED_CHARS = 1 << 20
 #: regclass, regtype and regrole, and their arrays.
 _OBJECT_TYPE_OIDS = (2205, 2206, 4096, 2210, 2211, 4097)
-_QUERY_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "(")
+_QUERY_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "WITH", "VALUES", "TABLE", "(")
+_TABLE_OPTIONS = ("LOCAL", "GLOBAL", "TEMP", "TEMPORARY", "UNLOGGED", "TABLE")
 #: ORMs number their savepoints, so these statements never repeat. No keyword has such a name.
 _SAVEPOINT_COMMAND = re.compile(
     r"(?:(?:RELEASE |ROLLBACK TO )?SAVEPOINT|RELEASE|ROLLBACK TO) "
@@ -50,18 +54,24 @@ async def analyse(
     size_chars = len(sql)
     if keyword in _QUERY_KEYWORDS:
         statement.tree, tree_chars = await _read_tree(response)
+        if statement.tree["commandType"] == UTILITY:
+            return await analyse(mirror, database, schema, _rewrite_select_into(statement), param_types)
         _check_command(statement.tree, schema)
         size_chars += tree_chars + (await _expand_views(mirror, statement) if schema.views else 0)
     build = partial(_build_entry, database, statement, size_chars)
     entry = await asyncio.to_thread(build) if size_chars > _THREAD_THRESHOLD_CHARS else build()
     if database.has_altered(schema, entry.table_oids):
         raise StalePlanError
+    for oid in entry.table_oids:
+        if isinstance(table := schema.relations[oid].source, Table) and not table.postgresql.is_populated:
+            message = f'materialized view "{schema.relations[oid].name}" has not been populated'
+            raise PgError("55000", message, hint="Use the REFRESH MATERIALIZED VIEW command.")
     return entry
 
 
 def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int) -> CachedStatement:
     tree, schema, nodes = statement.tree, statement.schema, list(walk(statement.tree))
-    added = () if schema.added is None else schema.added.functions
+    added = schema.added.functions
     return CachedStatement(
         statement,
         make_shape(statement.keyword, statement.param_types),
@@ -70,7 +80,7 @@ def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int
         has_object_constants=any(node.get("consttype") in _OBJECT_TYPE_OIDS for node in nodes),
         needs_facts=tree is not None and (database.check_query(tree, schema) or "reltuples" in statement.sql),
         changes_settings=any(node.get("funcid") in database.setting_functions for node in nodes),
-        calls_functions=any(node.get("funcid") in added or node["node"] == "COERCETODOMAIN" for node in nodes),
+        calls_functions=any(node.get("funcid", node.get("opfuncid", node.get("aggfnoid"))) in added or node["node"] == "COERCETODOMAIN" for node in nodes),
     )
 
 
@@ -89,9 +99,22 @@ def _check_size(tree_chars: int) -> None:
         raise PgError("54001", "the statement is too large", hint="Pass large values as parameters, or use COPY.")
 
 
+def _rewrite_select_into(statement: Statement) -> str:
+    """Return the CREATE TABLE AS that has the same effect."""
+    query, *rest = split_tokens(statement.tokens, "INTO")
+    if len(rest) != 1:
+        raise unsupported("SELECT INTO in parentheses", "Use CREATE TABLE AS.")
+    tokens = rest[0]
+    options = list(takewhile(lambda token: token.keyword in _TABLE_OPTIONS, tokens[:-1]))
+    end = len(options) + 1
+    while end < len(tokens) and tokens[end].text == ".":
+        end += 2
+    words = [token.text for token in options if token.keyword != "TABLE"]
+    name = "".join(token.text for token in tokens[len(options) : end])
+    return f"CREATE {' '.join(words)} TABLE {name} AS {statement.sql[: query[-1].end]} {statement.sql[tokens[end - 1].end :]}"
+
+
 def _check_command(tree: Node, schema: MirrorSchema) -> None:
-    if tree["commandType"] not in (SELECT, INSERT, UPDATE, DELETE):
-        raise unsupported("SELECT INTO or MERGE", "Use CREATE TABLE AS, and ON CONFLICT.")
     for query in [tree, *(cte["ctequery"] for cte in tree["cteList"] or ())]:
         target = query["rtable"][query["resultRelation"] - 1] if query["commandType"] != SELECT else None
         if target is not None and target["relid"] in schema.views:
@@ -114,12 +137,7 @@ async def _expand_views(mirror: MirrorConnection, statement: Statement) -> int:
                 raise PgError("42P17", "infinite recursion detected in rules for a view")
             query, tree_chars = await _read_tree(await mirror.analyse(views[oid], ()))
             _check_size(size_chars := size_chars + tree_chars)
-            offset = len(statement.sql.encode()) + len(statement.view_text.encode()) + 1
-            for part in walk(query):
-                if part.get("location", -1) >= 0:
-                    part["location"] += offset
-            statement.view_text += f";{views[oid]}"
-            node.update(rtekind=RTE_SUBQUERY, subquery=query)
+            statement.embed_query(node, query, views[oid])
             pending.append((query, enclosing | {oid}))
     return size_chars
 

@@ -16,7 +16,14 @@ from aurora_mysql.postgresql.code.plpgsql import rewrite_block
 from aurora_mysql.postgresql.code.requests import VARIABLE, Options
 from aurora_mysql.postgresql.code.routines import read_dollar_string, read_routine
 from aurora_mysql.postgresql.errors import PgError, unsupported
-from aurora_mysql.postgresql.lexer import quote_literal, quote_name, read_keyword, split_statements, split_tokens, tokenize
+from aurora_mysql.postgresql.lexer import (
+    quote_literal,
+    quote_name,
+    read_keyword,
+    split_statements,
+    split_tokens,
+    tokenize,
+)
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches
 from aurora_mysql.postgresql.session.code_variables import (
@@ -57,7 +64,9 @@ async def run_block(session: CommandSession, statement: Statement) -> Outcome:
     tokens = statement.tokens
     for at, token in enumerate(tokens):
         if token.kind == "string" and tokens[at - 1].keyword != "LANGUAGE":
-            body = rewrite_block(await _read_string(session, token.text), Names(), Options(), session.database.session_names)
+            body = rewrite_block(
+                await _read_string(session, token.text), Names(), Options(), session.database.session_names
+            )
             sql = f"{sql[: token.start]} {quote_literal(body)} {sql[token.end :]}"
             break
     await relay(session, session.mirror, replace(statement, sql=sql), (), ())
@@ -87,7 +96,9 @@ async def run_for_code(
     elif sql is None:
         raise PgError("22004", "query string argument of EXECUTE is null")
     statements = [text for _, text in split_statements(sql)] if options.is_dynamic else [sql]
-    if options.may_stay and not any(needs_session(list(tokenize(one)), session.database.session_names) for one in statements):
+    if options.may_stay and not any(
+        needs_session(list(tokenize(one)), session.database.session_names) for one in statements
+    ):
         return json.dumps([sql, {}])
     async with session.mirrors.enter_code(inherited, definer):
         result = None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.write.with_writes import add_transition_tables
 import re
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
@@ -12,10 +11,11 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import quote_literal, tokenize
 from aurora_mysql.postgresql.statement import Session, Statement
 from aurora_mysql.postgresql.tree import walk
+from aurora_mysql.postgresql.write.with_writes import add_transition_tables
 
 #: PostgreSQL's parser raises its errors for an unknown column or table in these routines.
 _MISSING_NAME_ROUTINES = ("errorMissingColumn", "errorMissingRTE")
-_REWRITTEN_VARIABLE = re.compile(r"/\*\d+:(\d+)\*/(.*?)/\*>\*/".encode(), re.DOTALL)
+_REWRITTEN_VARIABLE = re.compile(rb"/\*\d+:(\d+)\*/(.*?)/\*>\*/", re.DOTALL)
 
 
 class Variable(NamedTuple):
@@ -36,7 +36,9 @@ async def resolve_variables(session: Session, sql: str, type_names: Sequence[str
     return _substitute(sql, replaced, type_names)
 
 
-async def inline_variables(session: Session, sql: str, query: str, variables: Sequence[Variable], conflict: Conflict) -> str:
+async def inline_variables(
+    session: Session, sql: str, query: str, variables: Sequence[Variable], conflict: Conflict
+) -> str:
     """Return a statement that takes no parameters, with the values of the variables in its part `query`."""
     template = await resolve_variables(session, query, [one.type_name for one in variables], conflict)
     parts: list[str] = []

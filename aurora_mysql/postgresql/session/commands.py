@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.code.plpgsql import find_custom_setting
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -11,6 +10,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.lock_names import name_table_lock
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.locking import acquire_lock, check_writer
+from aurora_mysql.postgresql.code.plpgsql import find_custom_setting
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.explain.command import explain, parse_explain
 from aurora_mysql.postgresql.lexer import Token, split_tokens, tokenize
@@ -34,10 +34,6 @@ _LOCK_MODES: dict[str, tuple[str, LockMode | None]] = {
     "SHARE": ("UPDATE", "S"),
 }
 _USE_MYSQL = "Use the MySQL endpoint for this."
-_HINTS = {
-    "MERGE": "Use INSERT ... ON CONFLICT.",
-    **dict.fromkeys(("GRANT", "REVOKE"), _USE_MYSQL),
-}
 
 
 @dataclass(frozen=True)
@@ -68,7 +64,7 @@ async def run_command(
     if not keyword:
         return Outcome("")
     if keyword not in _HANDLERS:
-        raise unsupported(keyword, _HINTS[keyword]) if keyword in _HINTS else unsupported(keyword)
+        raise unsupported(keyword)
     if len(statement.sql) > _MAX_CHARS:
         raise PgError("54001", f"{keyword} may have {_MAX_CHARS} characters at most")
     return await _HANDLERS[keyword](_Command(session, statement, params, formats))
@@ -138,6 +134,7 @@ async def _set_constraints(command: _Command) -> Outcome:
         transaction.deferrals = {**transaction.deferrals, **dict.fromkeys(names, is_deferred)}
     if session.is_only_statement:
         transaction.warn("25P01", "SET CONSTRAINTS can only be used in transaction blocks")
+    await transaction.fire_deferred(is_commit=False)
     if transaction.postponed_keys:
         later = await session.check_keys(0, lambda *key: not transaction.is_deferred(*key))
         if not transaction.savepoints:  # otherwise ROLLBACK TO may bring a violation back

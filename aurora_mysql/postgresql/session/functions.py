@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from aurora_mysql.errors import MySQLError
-from aurora_mysql.postgresql.session.code_statements import run_for_code
-from aurora_mysql.postgresql.messages import encode_notice
-from aurora_mysql.postgresql.mirror.callbacks import Undo
-from aurora_mysql.postgresql.session.recording import convert_exception
 import re
 from collections.abc import Mapping, Sequence
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.messages import encode_notice
+from aurora_mysql.postgresql.mirror.callbacks import Undo
 from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_name
+from aurora_mysql.postgresql.session.code_statements import run_for_code
+from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.sql.access.visibility import Visibility
 

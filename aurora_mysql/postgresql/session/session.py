@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
@@ -13,13 +12,14 @@ from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.copy.planner import plan_copy
-from aurora_mysql.postgresql.session.code_statements import run_block
-from aurora_mysql.postgresql.messages import TEXT
+from aurora_mysql.postgresql.ddl.grants import plan_grant
 from aurora_mysql.postgresql.ddl.materialized_views import plan_refresh
 from aurora_mysql.postgresql.ddl.planner import plan_ddl
 from aurora_mysql.postgresql.ddl.temporary import drop_at_commit
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import tokenize
+from aurora_mysql.postgresql.messages import TEXT
+from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
 from aurora_mysql.postgresql.rows.query_plan import QueryPlan, plan_query, plan_rows
@@ -29,21 +29,34 @@ from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.session import cursors
 from aurora_mysql.postgresql.session.analyser import ENDING_KEYWORDS, Analyser
 from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
+from aurora_mysql.postgresql.session.code_statements import run_block
 from aurora_mysql.postgresql.session.commands import run_command
 from aurora_mysql.postgresql.session.mirrors import SessionMirrors
 from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.relay import relay
+from aurora_mysql.postgresql.session.serial_order import SerialOrder
 from aurora_mysql.postgresql.session.settings import Settings, write_local_settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
-from aurora_mysql.postgresql.statement import Client, Outcome, Plan, RowBatch, RowPlan, Statement, WriteContext
-from aurora_mysql.postgresql.tree import SELECT
+from aurora_mysql.postgresql.statement import (
+    Client,
+    Outcome,
+    Plan,
+    RowBatch,
+    RowPlan,
+    Statement,
+    WriteContext,
+    change_write_context,
+)
+from aurora_mysql.postgresql.tree import MERGE, SELECT
 from aurora_mysql.postgresql.write.locking_query import plan_locking_query
+from aurora_mysql.postgresql.write.merge import plan_merge
 from aurora_mysql.postgresql.write.planner import plan_write
 from aurora_mysql.postgresql.write.postponed import check_postponed
 from aurora_mysql.postgresql.write.substatements import plan_substatement
 from aurora_mysql.postgresql.write.truncate import plan_truncate
+from aurora_mysql.postgresql.write.with_writes import show_old_rows
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
@@ -52,7 +65,13 @@ from aurora_mysql.util.closing_stream import close
 
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")
 _CURSOR_COMMANDS = {"DECLARE": cursors.declare, "FETCH": cursors.fetch, "MOVE": cursors.fetch}
-_UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate, "REFRESH": plan_refresh}
+_UTILITY_PLANNERS = {
+    "COPY": plan_copy,
+    "TRUNCATE": plan_truncate,
+    "REFRESH": plan_refresh,
+    "GRANT": plan_grant,
+    "REVOKE": plan_grant,
+}
 
 
 class Shared(NamedTuple):
@@ -61,6 +80,7 @@ class Shared(NamedTuple):
     databases: MirrorDatabases
     cache: StatementCache
     hub: NotificationHub
+    serial_order: SerialOrder
 
 
 class ClientSession:
@@ -83,7 +103,7 @@ class ClientSession:
         mirror.is_guarded = True
         self.settings, self.portals = Settings(ctx, mirror), Portals()
         self.transaction = SessionTransaction(
-            executor.services, ctx, client, mirror, self.settings, self.portals, shared.hub
+            executor.services, ctx, client, mirror, self.settings, self.portals, shared.hub, shared.serial_order
         )
         engine, transaction, settings = executor.engine, self.transaction, self.settings
         self.mirrors = SessionMirrors(engine, ctx, transaction, settings, mirror, database, shared.databases)
@@ -114,7 +134,10 @@ class ClientSession:
     @property
     def is_only_statement(self) -> bool:
         return not (
-            self.transaction.is_block or self.is_in_batch or self.ctx.draft or self.mirrors.has_temporary_objects
+            self.transaction.is_block
+            or self.is_in_batch
+            or self.ctx.draft
+            or self.mirrors.has_temporary_objects
             or self.mirrors.is_in_code
         )
 
@@ -128,6 +151,7 @@ class ClientSession:
         return await check_postponed(self.ctx, await self.mirrors.database.refresh(self.ctx), start, is_due)
 
     async def _prepare_commit(self) -> None:
+        await self.transaction.fire_deferred(is_commit=True)
         if self.transaction.postponed_keys:
             await self.check_keys(0, lambda *_: True)
             self.transaction.postponed_keys.clear()
@@ -153,7 +177,7 @@ class ClientSession:
             try:
                 entry = await self.analyser.look_up(text, tuple(param_types))
                 # The unit in CAST('1' AS interval hour) applies only to a literal.
-                is_same = types.INTERVAL not in entry.statement.param_types
+                is_same = entry.statement.tree is not None and types.INTERVAL not in entry.statement.param_types
                 if is_same and isinstance(plan := await self._find_plan(entry), RowPlan) and plan.is_short:
                     return entry, params
             except PgError as error:
@@ -190,7 +214,9 @@ class ClientSession:
                 outcome.rows = await read_all(self, outcome)
             postponed[start:] = await self.check_keys(start, lambda *key: not self.transaction.is_deferred(*key))
         if not self._depth and not self.mirrors.is_in_code and (changed := self.mirrors.take_changed_settings()):
-            await self.transaction.change_settings("" if self.mirror is self.mirrors.own else write_local_settings(changed))
+            await self.transaction.change_settings(
+                "" if self.mirror is self.mirrors.own else write_local_settings(changed)
+            )
         return outcome
 
     async def run_in_code(self, entry: CachedStatement, params: Parameters) -> Outcome:
@@ -198,13 +224,16 @@ class ClientSession:
         if self.mirrors.is_in_scan and (entry.reads_tables or entry.statement.tree is None):
             feature = "a function that uses tables in this part of a query that DuckDB runs"
             raise unsupported(feature, "Call it in the outermost select list, or use a join instead.")
-        outer = self._depth, self.write_context
+        if self.write_context.is_in_query and not entry.only_reads:
+            feature = "a function that writes in this part of a query"
+            raise unsupported(feature, "Call it in the outermost select list, or in FROM with constant arguments.")
+        outer_depth = self._depth
         self._depth = 0
-        self.write_context = replace(self.write_context, postponed=None)
         try:
-            return await self.run(entry, params, [TEXT] * len(entry.statement.fields or ()))
+            with change_write_context(self, postponed=None, changes={}, is_refresh=False):
+                return await self.run(entry, params, [TEXT] * len(entry.statement.fields or ()))
         finally:
-            self._depth, self.write_context = outer
+            self._depth = outer_depth
 
     async def _run_with_replans(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         for _ in range(MAX_REPLANS):
@@ -225,6 +254,13 @@ class ClientSession:
         self._expect_code(entry)
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
+            if (
+                statement.tree is not None
+                and any(self.write_context.changes.values())
+                and not await self._plan_parts(statement)
+            ):
+                statement, params = await show_old_rows(self, statement, params)
+                return await (await self.plan(statement)).run(self, params, formats)
             entry.plan = entry.plan or await self.plan(statement)
             return await entry.plan.run(self, params, formats)
         if statement.tree is not None:
@@ -243,20 +279,25 @@ class ClientSession:
         """Tell the mirror's connection if the statement may reach functions, also through defaults and triggers."""
         statement = entry.statement
         added = statement.schema.added
-        may_call = bool(added and added.functions) and (entry.calls_functions or not entry.only_reads)
+        may_call = bool(added.functions) and (entry.calls_functions or not entry.only_reads)
         is_nested_setting = entry.changes_settings and self.mirrors.is_in_code
-        runs_code = may_call or is_nested_setting or statement.keyword == "DO"
+        runs_code = may_call or is_nested_setting or statement.keyword in ("DO", "CALL")
         self.mirror.runs_code = runs_code or (self._depth > 1 and self.mirror.runs_code)
         self.mirror.counts_table_uses = statement.schema.has_parsed_table_uses
 
     async def plan(self, statement: Statement) -> Plan:
         if statement.tree is None:
             return await _UTILITY_PLANNERS[statement.keyword](self, statement)
-        if (plan := plan_substatement(statement)) is not None:
+        if statement.tree["commandType"] == MERGE:
+            return await plan_merge(self, statement)
+        if (plan := await self._plan_parts(statement)) is not None:
             return plan
         if statement.tree["commandType"] != SELECT:
             return await plan_write(self, statement)
         return await (plan_locking_query if statement.tree["rowMarks"] else plan_query)(self, statement)
+
+    async def _plan_parts(self, statement: Statement) -> Plan | None:
+        return plan_substatement(statement, await load_builtins(self.mirror, statement.schema.added))
 
     async def _find_plan(self, entry: CachedStatement) -> Plan | None:
         """Return the plan of a query or a write. A query without tables has one only if it doesn't need the mirror."""

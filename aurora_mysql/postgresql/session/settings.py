@@ -121,7 +121,10 @@ class Settings(dict[str, str]):
 
 
 def write_local_settings(values: Mapping[str, str]) -> str:
-    calls = (f"pg_catalog.mirror_set_config({quote_literal(name)}, {quote_literal(one)}, true)" for name, one in values.items())
+    calls = (
+        f"pg_catalog.mirror_set_config({quote_literal(name)}, {quote_literal(one)}, true)"
+        for name, one in values.items()
+    )
     return f"SELECT {', '.join(calls)}"
 
 

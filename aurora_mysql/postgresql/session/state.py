@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.session.cache import CachedStatement
-from aurora_mysql.postgresql.mirror.connection import Parameters
 from collections.abc import Callable
 from typing import Protocol
 
 from aurora_mysql.catalog.model import ForeignKey, Table
+from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.session.analyser import Analyser
+from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.mirrors import SessionMirrors
 from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
@@ -21,12 +21,13 @@ from aurora_mysql.sql.context.postponed_key import PostponedKey
 class CommandSession(Session, Protocol):
     """`ClientSession` implements and documents these members."""
 
-    transaction: SessionTransaction
     portals: Portals
     prepared: PreparedStatements
     analyser: Analyser
     is_in_batch: bool
 
+    @property
+    def transaction(self) -> SessionTransaction: ...
     @property
     def mirrors(self) -> SessionMirrors: ...
     @property

@@ -6,12 +6,11 @@ that needs it. Outside a block, both end at Sync or at the end of a simple query
 
 from __future__ import annotations
 
-from aurora_mysql.postgresql.mirror.callbacks import Undo
 import asyncio
 import datetime as dt
 import time
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import AsyncExitStack
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ForeignKey, Table
@@ -21,14 +20,16 @@ from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.callbacks import Undo
 from aurora_mysql.postgresql.mirror.clock import write_begin
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.names import name_constraint
 from aurora_mysql.postgresql.session.advisory_locks import AdvisoryLocks
 from aurora_mysql.postgresql.session.notifications import NotificationHub, Notifications
 from aurora_mysql.postgresql.session.portals import Portals
+from aurora_mysql.postgresql.session.serial_order import Reads, SerialOrder
 from aurora_mysql.postgresql.session.settings import Settings
-from aurora_mysql.postgresql.statement import Client
+from aurora_mysql.postgresql.statement import Client, DeferredTrigger, Needs
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -45,6 +46,7 @@ class _State(NamedTuple):
     notifications: int
     advisory_locks: int
     postponed_keys: int
+    deferred_triggers: tuple[DeferredTrigger, ...]
     deferrals: Mapping[object, bool]
 
 
@@ -65,7 +67,12 @@ class SessionTransaction:
         settings: Settings,
         portals: Portals,
         hub: NotificationHub,
+        serial_order: SerialOrder,
     ) -> None:
+        self._serial_order = serial_order
+        #: Set while a transaction at SERIALIZABLE uses the engine.
+        self._reads: Reads | None = None
+        self.deferred_triggers: list[DeferredTrigger] = []
         self._services, self._ctx, self._client, self._mirror = services, ctx, client, mirror
         self._settings, self._portals = settings, portals
         self.is_block = self.is_failed = self._uses_engine = False
@@ -102,6 +109,8 @@ class SessionTransaction:
         ctx = self._ctx
         if self.is_failed or ctx.draft is not None or self._portals.has_streams or not self.temporary.is_empty:
             return False
+        if self._settings["transaction_isolation"] == "serializable" and not self.is_read_only:
+            return False
         return ctx.transaction is not None or not (self.savepoints or self._uses_engine)
 
     def prepare_for_core(self) -> tuple[bool, int | None, bool]:
@@ -114,6 +123,7 @@ class SessionTransaction:
             self.savepoints,
             self.postponed_keys,
             self.deferrals,
+            self.deferred_triggers,
         )
         has_effects = self.notifications.mark() or self.notifications.has_messages or self.advisory_locks.mark()
         return self.is_block, self._started_us, not (any(others) or has_effects)
@@ -137,6 +147,8 @@ class SessionTransaction:
         """Begin the engine's transaction, unless it is open."""
         ctx = self._ctx
         if ctx.transaction is None:
+            if self._settings["transaction_isolation"] == "serializable":
+                self._reads = self._serial_order.begin()
             transaction = ctx.transaction = self._services.engine.begin(ctx, isolation=self.isolation)
             self._uses_engine = True
             await start_snapshot(transaction)
@@ -164,6 +176,30 @@ class SessionTransaction:
         usual = self.deferrals.get(None, key.deferral == "DEFERRED")
         return bool(key.deferral) and self.deferrals.get(name_constraint(child, key.name), usual)
 
+    def defers(self, trigger: DeferredTrigger) -> bool:
+        return self.deferrals.get(trigger.name, self.deferrals.get(None, trigger.is_initially_deferred))
+
+    async def fire_deferred(self, *, is_commit: bool) -> None:
+        """Fire the constraint triggers that are due, and those that they cause."""
+        while due := [one for one in self.deferred_triggers if is_commit or not self.defers(one)]:
+            self.deferred_triggers[:] = [one for one in self.deferred_triggers if not is_commit and self.defers(one)]
+            for trigger in due:
+                await trigger.fire()
+
+    def record_reads(self, needs: Needs) -> None:
+        if self._reads is not None:
+            self._reads.names.update(
+                one[1:] for need in needs.contexts for one in need.privileges if one[0] != "INSERT"
+            )
+
+    def _validate_reads(self) -> AbstractAsyncContextManager[None]:
+        transaction = self._ctx.transaction
+        if self._reads is None or transaction is None or not transaction.has_writes:
+            return nullcontext()
+        catalog = self._services.engine.catalog_of(self._ctx)
+        tables = filter(None, map(catalog.tables_by_id.get, transaction.handle.list_written_tables()))
+        return self._serial_order.validate(catalog, self._reads, [(table.database, table.name) for table in tables])
+
     async def begin(self) -> None:
         if self.is_block:
             self.warn("25001", "there is already a transaction in progress")
@@ -176,22 +212,26 @@ class SessionTransaction:
         await self.reload_settings()
 
     async def reload_settings(self) -> None:
-        kept_snapshot = self.keeps_snapshot
+        before = self.keeps_snapshot, self._settings["transaction_isolation"] == "serializable"
         await self._settings.reload()
-        if self._uses_engine and self.keeps_snapshot != kept_snapshot:
+        if (
+            self._uses_engine
+            and (self.keeps_snapshot, self._settings["transaction_isolation"] == "serializable") != before
+        ):
             raise PgError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query")
 
     async def commit(self) -> None:
         self.is_block = False  # a failed commit also ends the block
         await self._portals.prepare_commit()
         await self.before_commit()
-        if (draft := self._ctx.draft) is None:
-            await engine_control.commit(self._ctx)
-        else:
-            try:
-                await draft.commit()
-            finally:
-                self._ctx.transaction = self._ctx.draft = None
+        async with self._validate_reads():
+            if (draft := self._ctx.draft) is None:
+                await engine_control.commit(self._ctx)
+            else:
+                try:
+                    await draft.commit()
+                finally:
+                    self._ctx.transaction = self._ctx.draft = None
         self._portals.release_savepoints(-1)
         self.notifications.commit()
         await self._end("COMMIT")
@@ -243,7 +283,7 @@ class SessionTransaction:
     def _save_state(self) -> _State:
         schema_changes = 0 if self._ctx.draft is None else self._ctx.draft.mark()
         marks = self.notifications.mark(), self.advisory_locks.mark(), len(self.postponed_keys)
-        return _State(schema_changes, *marks, self.deferrals)
+        return _State(schema_changes, *marks, tuple(self.deferred_triggers), self.deferrals)
 
     def _restore_state(self, state: _State) -> None:
         if self._ctx.draft is not None:
@@ -251,6 +291,7 @@ class SessionTransaction:
         self.notifications.roll_back_to(state.notifications)
         self.advisory_locks.roll_back_to(state.advisory_locks)
         del self.postponed_keys[state.postponed_keys :]
+        self.deferred_triggers[:] = state.deferred_triggers
         self.deferrals = state.deferrals
 
     async def mark(self) -> Undo:
@@ -330,6 +371,8 @@ class SessionTransaction:
         self._started_us = None
         self.savepoints.clear()
         self.postponed_keys.clear()
+        self.deferred_triggers.clear()
+        self._reads = None
         self.deferrals = {}
         self.notifications.roll_back_to(0)
         self.advisory_locks.roll_back_to(0)

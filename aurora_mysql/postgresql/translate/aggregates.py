@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.translate.comparisons import (
     format_direction,
     format_order,
@@ -157,10 +158,11 @@ class Aggregate:
         else:
             call = [*separate(self.direct_args), ") WITHIN GROUP (", order]
         input_order = format_order([(self.read(key), direction) for key, direction in self.input_order])
+        schema, _, name = self.name.rpartition(".")
         members = self.finish(f"string_agg({self.read(inputs)}, chr(10){input_order})")
         return compose(
             self.type_oid,
-            f'SELECT pg_catalog."{self.name}"(',
+            f"SELECT {schema or 'pg_catalog'}.{quote_name(name)}(",
             *call,
             ") FROM pg_catalog.string_to_table(",  # a JSON array would take much more memory
             Value(types.TEXT, members),

@@ -59,7 +59,7 @@ def _translate_whole_row(scope: SqlScope, node: Node) -> Value:
     marker = Value(types.BOOL, f"({scope.markers[index]} IS NOT NULL)")
     if scope.grouping is not None:
         marker = scope.grouping.outputs.add(marker.with_sql(f"first({scope.grouping.inputs.add(marker).sql})"))
-    source = [' FROM (SELECT ', *items[1:], ') "whole row" WHERE ', marker]
+    source = [" FROM (SELECT ", *items[1:], ') "whole row" WHERE ', marker]
     if node["vartype"] not in scope.translation.builtins.types or node["vartype"] == types.RECORD:
         return compose(types.RECORD, 'SELECT "whole row"', *source)
     return compose(node["vartype"], f'SELECT "whole row"::{scope.translation.name_type(node["vartype"])}', *source)
@@ -107,7 +107,7 @@ def format_call(scope: SqlScope, node: Node) -> tuple[list[Value], list[str | Va
     """Return the arguments of a FUNCEXPR, and the call for the mirror."""
     function, nodes = scope.translation.builtins.get_function(node["funcid"]), node["args"] or []
     is_one_row = scope.grouping is not None and not (scope.query["groupClause"] or scope.query["groupingSets"])
-    if has_effects(function) and not is_one_row:
+    if has_effects(function) and scope.translation.uses_duckdb and not is_one_row:
         raise unsupported(f"the function {function.name}() over rows", "Call it in a query without tables.")
     args = scope.translate_all(nodes)
     items: list[str | Value] = []

@@ -17,10 +17,12 @@ from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import UPDATE, is_row_independent
 from aurora_mysql.postgresql.write.command import build_change
+from aurora_mysql.postgresql.write.events import EventRun, finish_events, use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import MatchFinder
 from aurora_mysql.postgresql.write.size_limit import check_postponed_size
 from aurora_mysql.postgresql.write.target import Assignments, Target
+from aurora_mysql.postgresql.write.with_writes import list_written_keys
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 
@@ -48,28 +50,45 @@ class ChangePlan:
         self._values_start = self._width + len(joined)
         self._mode = mode = target.choose_lock_mode(self._assignments.positions) if self._command == "UPDATE" else "X"
         self._finder = MatchFinder(target, [*joined.values(), *(nodes if reads_other_rows else ())], mode)
+        self._event = target.describe_event(self._command, self._assignments.names)
         self.is_short = self._finder.rows is not None
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, self._command, self.needs)
         change = self._update if self._command == "UPDATE" else self._delete
-        count, rows = await run_write(session, self._statement.schema, partial(change, session, params))
+        events = EventRun(session, self._event)
+        with use_table(session, self._target.table):
+            count, rows = await run_write(session, self._statement.schema, partial(change, session, params, events))
         outcome = Outcome(f"{self._command} {count}")
         if self._statement.fields is not None:
             outcome.rows = await encode_returning(session, self._returning, params, rows, formats)
+        await finish_events(session, [events])
         return outcome
 
     def build_command(self, session: Session) -> PostgresqlCommand:
         return build_change(session, self._target, self._assignments if self._command == "UPDATE" else None, self._mode)
 
-    async def _update(self, session: Session, params: Parameters, tx: Transaction) -> tuple[int, WriteInput]:
+    async def _find(self, session: Session, params: Parameters, events: EventRun, tx: Transaction) -> WriteInput:
+        """Return the locked matches, without the rows that an earlier part of the statement has written."""
+        matches = await self._finder.find_and_lock(session, tx, params)
+        await events.begin()
+        if not (written := list_written_keys(session, self._target.table)):
+            return matches
+        kept = RowCollector(tx.engine)
+        async for batch in read_batches(matches):
+            await kept.add([match for match in batch if self._target.get_key(match) not in written])
+        return await kept.finish()
+
+    async def _update(
+        self, session: Session, params: Parameters, events: EventRun, tx: Transaction
+    ) -> tuple[int, WriteInput]:
         """Return the number of updated rows, and the rows if RETURNING needs them."""
-        target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
+        target, matches = self._target, await self._find(session, params, events, tx)
         if not matches:
             await self._constants.evaluate(session, params, [()])  # PostgreSQL reports their errors while it plans
         writer = RowWriter(target.get_plan(), session.ctx, tx)
         # The cascades or triggers of one row may change a later one.
-        may_change = len(matches) > 1 and (target.is_referenced or target.triggers)
+        may_change = len(matches) > 1 and (target.is_referenced or target.triggers) and not events.has_row_triggers
         count, returned = 0, RowCollector(tx.engine)
         async for encoded in read_batches(matches):
             batch = list(encoded)
@@ -79,21 +98,25 @@ class ChangePlan:
                 values = await self._values.evaluate(session, params, batch)
             for match, texts in zip(batch, values, strict=True):
                 old = self._get_current(tx, match) if may_change else match[: self._width]
-                if old and (row := await self._assignments.apply(session, writer, old, texts)):
+                if old and (row := await self._assignments.apply(session, writer, events, old, texts)):
                     count += 1
                     if self._statement.fields is not None:
                         await returned.add([row + match[self._width : self._values_start]])
             check_postponed_size(session.ctx)
         return count, await returned.finish()
 
-    async def _delete(self, session: Session, params: Parameters, tx: Transaction) -> tuple[int, WriteInput]:
-        target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
+    async def _delete(
+        self, session: Session, params: Parameters, events: EventRun, tx: Transaction
+    ) -> tuple[int, WriteInput]:
+        target, matches = self._target, await self._find(session, params, events, tx)
         writer = RowWriter(target.get_plan(), session.ctx, tx)
-        before, after = (target.row_triggers[timing, "DELETE"] for timing in ("BEFORE", "AFTER"))
-        if before:
+        if events.has_row_triggers:
             kept = RowCollector(tx.engine)
             async for batch in read_batches(matches):
-                await kept.add([match for match in batch if await before.fire(session, match, ()) is not None])
+                for match in list(batch):
+                    if await events.fire_before(match[: self._width], ()) is not None:
+                        target.require_unchanged(tx, match)
+                        await kept.add([match])
             matches = await kept.finish()
         has_triggers = target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE")
         if not has_triggers:
@@ -103,10 +126,10 @@ class ChangePlan:
             async for batch in read_batches(matches):
                 await writer.run("delete" if has_triggers else "cascade", batch)
                 check_postponed_size(session.ctx)
-        if after:
+        if events.needs_rows:
             async for batch in read_batches(matches):
-                for match in batch:
-                    await after.fire(session, match, ())
+                for match in list(batch):
+                    await events.add(match[: self._width], ())
         return len(matches), matches
 
     def _get_current(self, tx: Transaction, match: Row) -> Row | None:

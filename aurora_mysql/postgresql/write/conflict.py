@@ -10,6 +10,7 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.expressions import Expressions
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.write.events import Event, EventRun
 from aurora_mysql.postgresql.write.matches import describe_conflict
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.postgresql.write.violations import is_exact
@@ -24,6 +25,7 @@ class OnConflict:
         self._target, self.arbiters, scope = target, _infer_arbiters(target, node), target.scope
         self.updates = bool(node["onConflictSet"])
         self.assignments = Assignments(target, node["onConflictSet"] or ())
+        self.event = target.describe_event("UPDATE", self.assignments.names) if self.updates else Event(target.table)
         excluded, where = scope.make_readers(node["exclRelIndex"], len(target.table.columns)), node["onConflictWhere"]
         self._condition = Expressions(scope, [where] if where else [], excluded)
         self._values = Expressions(scope, self.assignments.nodes, excluded)
@@ -50,14 +52,14 @@ class OnConflict:
         return None
 
     async def update(
-        self, session: Session, params: Parameters, writer: RowWriter, old: Row, proposed: Row
+        self, session: Session, params: Parameters, writer: RowWriter, events: EventRun, old: Row, proposed: Row
     ) -> Row | None:
         """Return the updated row, or None if the clause's condition is not true."""
         rows = await self._condition.filter(session, params, [old + proposed])
         if not rows:
             return None
         (texts,) = await self._values.evaluate(session, params, rows)
-        return await self.assignments.apply(session, writer, old, texts)
+        return await self.assignments.apply(session, writer, events, old, texts)
 
 
 def _infer_arbiters(target: Target, node: Node) -> list[Index]:

@@ -33,7 +33,7 @@ def has_own_default(codec: ColumnCodec) -> bool:
 
 def _get_expression(codec: ColumnCodec) -> str:
     column, attribute = codec.column, codec.attribute
-    if column.generated is not None or (column.default is not None and not _is_stand_in(codec)):
+    if codec.is_generated or (column.default is not None and not _is_stand_in(codec)):
         return ""
     own = column.postgresql.default if column.postgresql else ""
     return own or attribute.domain_default or ("NULL" if attribute.domain_oid else "")

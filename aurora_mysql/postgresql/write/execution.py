@@ -10,6 +10,7 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.query.privileges import check_privileges
 from aurora_mysql.postgresql.statement import Needs, Session
+from aurora_mysql.postgresql.write.rules import WRITING_SESSION
 from aurora_mysql.postgresql.write.violations import (
     RowViolation,
     describe_cascade,
@@ -31,12 +32,11 @@ def check_write(session: Session, command: str, needs: Needs) -> None:
     if not session.executor.engine.is_writer or (tx is not None and tx.read_only):
         raise PgError("25006", f"cannot execute {command} in a read-only transaction")
     check_privileges(session, needs)
-    if session.settings["transaction_isolation"] == "serializable":
-        raise unsupported("writing or locking rows at isolation level SERIALIZABLE", "Use REPEATABLE READ.")
 
 
 async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Transaction], Awaitable[_T]]) -> _T:
     plan = _EnginePlan(work)
+    token = WRITING_SESSION.set(session)
     try:
         await run_plan(session.executor.services, session.ctx, plan, ())
     except RowViolation as error:
@@ -49,6 +49,8 @@ async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Tran
                 f"a cascade of more than {MAX_CASCADE_DEPTH} levels", "Change the deepest rows first."
             ) from error
         raise describe_foreign_key(session.ctx, schema, error) from error
+    finally:
+        WRITING_SESSION.reset(token)
     return plan.result
 
 

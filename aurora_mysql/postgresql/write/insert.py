@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial
 from operator import itemgetter
+from typing import Any
 
 from aurora_mysql.core._native import PostgresqlCommand, Rows
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -21,14 +22,19 @@ from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.postgresql.write.command import build_insert
 from aurora_mysql.postgresql.write.conflict import OnConflict
+from aurora_mysql.postgresql.write.events import use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.inserter import Inserter
 from aurora_mysql.postgresql.write.target import Target, is_default, refuse_generated
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 
 _OVERRIDING_USER_VALUE = 1
+#: The attribute number of the system column, and a range table index and attribute number that no column has.
+_XMAX = -4
+_XMAX_INPUT = 0, 1
 _QUERY_KEYWORDS = ("SELECT", "VALUES", "TABLE", "WITH")
 
 
@@ -51,7 +57,9 @@ class InsertPlan:
         self._values = Expressions(scope, nodes, {key: itemgetter(key[1] - 1) for key in columns})
         self._rows, self.is_short = rows, len(scope.statement.sql) <= MAX_INLINE_CHARS
         self._on_conflict = OnConflict(target, tree["onConflict"]) if tree["onConflict"] else None
-        self._returning = Expressions(scope, [entry["expr"] for entry in tree["returningList"] or ()])
+        returned = [entry["expr"] for entry in tree["returningList"] or ()]
+        self._reads_xmax = any(map(_is_xmax, walk(returned)))
+        self._returning = Expressions(scope, _replace_xmax(returned), {_XMAX_INPUT: lambda row: str(row[-1])})
 
     def _is_given(self, at: int, node: Node) -> bool:
         codec, override = self._codecs[at], self._target.scope.tree["override"]
@@ -68,6 +76,7 @@ class InsertPlan:
 
         async def insert(tx: Transaction) -> Inserter:
             inserter = Inserter(session, tx, self._target, self._codecs, params, self._on_conflict)
+            await inserter.begin()
             if self._query is None:
                 await inserter.add_rows(await self._compute_rows(session, params, [()]))
             async for batch in read_batches(batches):
@@ -77,13 +86,17 @@ class InsertPlan:
             await inserter.finish()
             return inserter
 
-        inserter = await run_write(session, self._statement.schema, insert)
+        with use_table(session, self._target.table):
+            inserter = await run_write(session, self._statement.schema, insert)
         outcome = Outcome(f"INSERT 0 {inserter.affected}")
         if self._statement.fields is not None:
             outcome.rows = await encode_returning(session, self._returning, params, inserter.written, formats)
+        await inserter.fire_after()
         return outcome
 
     def build_command(self, session: Session) -> PostgresqlCommand:
+        if self._reads_xmax:
+            raise NeedsDuckDB
         return build_insert(session, self._target, self._codecs, self._rows, self._on_conflict)
 
     async def _run_query(self, session: Session, params: Parameters, sql: str) -> WriteInput:
@@ -104,6 +117,21 @@ class InsertPlan:
 
     def _fill_row(self, texts: Iterator[str | None], mask: list[bool]) -> list[Value]:
         return [codec.parse(next(texts)) if mask[at] else DEFAULT for at, codec in enumerate(self._codecs)]
+
+
+def _is_xmax(node: Node) -> bool:
+    return bool(node["node"] == "VAR" and node["varattno"] == _XMAX and not node["varlevelsup"])
+
+
+def _replace_xmax(item: Any) -> Any:
+    """Return a copy of expressions in which xmax is an input. Clients read it to tell an update from an insertion."""
+    if isinstance(item, list):
+        return list(map(_replace_xmax, item))
+    if not isinstance(item, dict) or item["node"] == "QUERY":
+        return item
+    if _is_xmax(item):
+        return {**item, "varno": _XMAX_INPUT[0], "varattno": _XMAX_INPUT[1]}
+    return {name: _replace_xmax(value) for name, value in item.items()}
 
 
 def _decode_row(message: bytes) -> Row:

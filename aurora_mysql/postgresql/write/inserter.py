@@ -8,14 +8,14 @@ from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql.mirror.connection import Parameters
-from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.rows.storage import ColumnCodec, is_generated
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.write.affected_rows import AffectedRows
 from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.defaults import generate_defaults
+from aurora_mysql.postgresql.write.events import EventRun, finish_events
 from aurora_mysql.postgresql.write.size_limit import check_postponed_size
 from aurora_mysql.postgresql.write.target import Target
-from aurora_mysql.postgresql.write.triggers import Texts
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT, Rows, RowWriter
@@ -24,7 +24,10 @@ from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 
 class Inserter(RowInserter):
-    """Takes values for the columns `codecs`. After :meth:`finish`, `written` has the rows if RETURNING needs them."""
+    """Takes values for the columns `codecs`. After :meth:`finish`, `written` has the rows if RETURNING needs them.
+
+    Each of those rows ends with 1 if ON CONFLICT has updated it, and otherwise with 0.
+    """
 
     def __init__(
         self,
@@ -40,8 +43,9 @@ class Inserter(RowInserter):
         super().__init__(target.get_plan(self._codecs), session.ctx, tx, several=True)
         self._updated_count = 0
         keeps_rows = bool(target.scope.tree["returningList"] or target.references_itself)
-        self._before, self._after = (target.row_triggers[timing, "INSERT"] for timing in ("BEFORE", "AFTER"))
-        self._needs_rows = bool(keeps_rows or on_conflict or self._before or self._after)
+        self._inserts = EventRun(session, target.insert_event)
+        self._updates = None if on_conflict is None else EventRun(session, on_conflict.event)
+        self._needs_rows = bool(keeps_rows or on_conflict or self._inserts.has_row_triggers or self._inserts.needs_rows)
         #: Set while a row is built that a trigger may still correct.
         self._is_provisional = False
         self.written: WriteInput = []
@@ -51,6 +55,15 @@ class Inserter(RowInserter):
     @property
     def affected(self) -> int:
         return self.counts.affected + self._updated_count
+
+    async def begin(self) -> None:
+        await self._inserts.begin()
+        if self._updates is not None:
+            await self._updates.begin()
+
+    async def fire_after(self) -> None:
+        """Fire the AFTER triggers. This follows the engine's statement, and RETURNING."""
+        await finish_events(self._session, [run for run in (self._updates, self._inserts) if run is not None])
 
     async def add_columns(self, columns: Sequence[Sequence[Value]], count: int) -> None:
         """Insert `count` rows, given as one sequence for each column."""
@@ -78,7 +91,7 @@ class Inserter(RowInserter):
             self.written = await self._collector.finish()
         if self._target.references_itself:
             async for batch in read_batches(self.written):
-                await self.run("require_parents", batch)
+                await self.run("require_parents", [row[:-1] for row in batch])
                 check_postponed_size(self.ctx)
 
     async def _generate_defaults(self, codec: ColumnCodec, values: list[Value]) -> None:
@@ -93,13 +106,13 @@ class Inserter(RowInserter):
             return
         await self.prepare(len(rows))
         for inputs in rows:
-            self._is_provisional = bool(self._before)
+            self._is_provisional = self._inserts.has_row_triggers
             (row,) = await self.run("build", [inputs])
             self._is_provisional = False
-            if not self._before:
+            if not self._inserts.has_row_triggers:
                 await self._add(row)
-            elif (texts := await self._before.fire(self._session, (), row)) is not None:
-                await self._add(await self._build_again(texts))
+            elif (changed := await self._inserts.fire_before((), row)) is not None:
+                await self._add(await self._build_again(changed))
 
     async def _on_enforce_not_null(self, writer: TableWriter, row: Row) -> Rows:
         return [row] if self._is_provisional else await super()._on_enforce_not_null(writer, row)
@@ -108,28 +121,32 @@ class Inserter(RowInserter):
         if not self._is_provisional:
             await super()._on_check(writer, number, row)
 
-    async def _build_again(self, texts: Texts) -> Row:
-        codecs = {
-            number: codec for number, codec in self._target.scope.codecs.items() if codec.column.generated is None
-        }
-        writer = RowWriter(self._target.get_plan(list(codecs.values())), self.ctx, self.tx)
-        return (await writer.run("build", [[codec.parse(texts[number]) for number, codec in codecs.items()]]))[0]
+    async def _on_store_generated(
+        self, writer: TableWriter, position: int, number: int, allows_null: int, row: Row
+    ) -> Rows:
+        if self._is_provisional:
+            return [(None,)]
+        return await super()._on_store_generated(writer, position, number, allows_null, row)
+
+    async def _build_again(self, row: Row) -> Row:
+        positions = tuple(at for at, column in enumerate(self._target.columns) if not is_generated(column))
+        writer = RowWriter(self._target.get_plan_for(positions), self.ctx, self.tx)
+        return (await writer.run("build", [[row[at] for at in positions]]))[0]
 
     async def _add(self, row: Row) -> None:
         clause, width = self._on_conflict, len(self._target.columns)
         if clause is None or (existing := await clause.find(self, row)) is None:
             await self.run("add", [row])
-            await self._record(row[:width])
-            if self._after:
-                await self._after.fire(self._session, (), row)
-        elif self._affected_rows is not None:
+            await self._record(row[:width], is_updated=False)
+            await self._inserts.add((), row[:width])
+        elif self._affected_rows is not None and self._updates is not None:
             await self._affected_rows.add_conflict(existing)
-            if updated := await clause.update(self._session, self._client_params, self, existing, row):
+            if updated := await clause.update(self._session, self._client_params, self, self._updates, existing, row):
                 self._updated_count += 1
-                await self._record(updated[:width])
+                await self._record(updated[:width], is_updated=True)
 
-    async def _record(self, row: Row) -> None:
+    async def _record(self, row: Row, *, is_updated: bool) -> None:
         if self._collector is not None:
-            await self._collector.add([row])
+            await self._collector.add([(*row, int(is_updated))])
         if self._affected_rows is not None:
             await self._affected_rows.add_write(row)

@@ -33,6 +33,7 @@ from aurora_mysql.postgresql.write.command import build_locking_query
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import Sighting, describe_conflict, follow_row
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
+from aurora_mysql.postgresql.write.with_writes import list_written_keys
 from aurora_mysql.redo.record import Row
 
 #: By LockClauseStrength, from 1.
@@ -111,7 +112,10 @@ class LockingQuery:
             first_lsn, candidates = tx.engine.visible_lsn, await self._find(session, tx, params, limit)
             seen, locked, time_slice = Sighting(first_lsn, tx.engine.collector.lsn), list[Row](), TimeSlice(session.ctx)
             latest, latest_lsn = dict[Row, Row](), 0
+            written = [(mark, list_written_keys(session, mark.table)) for mark in self._marks]
             for candidate in candidates:
+                if any(mark.get_key(candidate) in keys for mark, keys in written):
+                    continue
                 if len(locked) == wanted:
                     break
                 if time_slice.is_over():

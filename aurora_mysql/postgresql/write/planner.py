@@ -13,6 +13,7 @@ from aurora_mysql.postgresql.statement import Plan, Session, Statement
 from aurora_mysql.postgresql.tree import DELETE, INSERT, UPDATE, walk
 from aurora_mysql.postgresql.write.change import ChangePlan
 from aurora_mysql.postgresql.write.insert import InsertPlan
+from aurora_mysql.postgresql.write.rules import compile_rules
 from aurora_mysql.postgresql.write.target import Target
 
 
@@ -36,21 +37,15 @@ async def _ask_for_arbiters(session: Session, statement: Statement) -> list[str]
 
 async def plan_target(session: Session, statement: Statement) -> Target:
     assert statement.tree is not None
-    return Target(
-        session,
-        Scope(
-            statement,
-            await load_builtins(session.mirror, statement.schema.added),
-            session.settings["TimeZone"],
-            statement.tree["resultRelation"],
-        ),
-    )
+    builtins = await load_builtins(session.mirror, statement.schema.added)
+    scope = Scope(statement, builtins, session.settings["TimeZone"], statement.tree["resultRelation"])
+    return Target(session, scope, await compile_rules(session, scope))
 
 
 def _check_supported(scope: Scope) -> None:
     tree = scope.tree
     if tree["commandType"] not in (INSERT, UPDATE, DELETE) or tree["hasModifyingCTE"]:
-        raise unsupported("MERGE or this write inside WITH", "Use separate statements in one transaction.")
+        raise unsupported("this write inside WITH", "Use separate statements in one transaction.")
     if tree["hasTargetSRFs"]:
         raise unsupported("a set-returning function in VALUES", "Use INSERT ... SELECT.")
     if any(entry["expr"].get("refassgnexpr") for entry in tree["targetList"] or ()):

@@ -11,6 +11,7 @@ from aurora_mysql.catalog.model import ForeignKey, Table
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.write.violations import describe_foreign_key
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import SessionContext
@@ -36,13 +37,18 @@ async def check_postponed(
     return later
 
 
-def refuse_postponed(ctx: SessionContext, changed: Sequence[Table], renamed: Sequence[Table], command: str) -> None:
+def refuse_postponed(session: Session, changed: Sequence[Table], renamed: Sequence[Table], command: str) -> None:
     """Raise 55006 if a schema change would affect a violation that is still to be checked.
 
     The check finds the referencing table by its name, so that table can't be `renamed` even if it wasn't written.
     """
     changed_names, old_names = ({(table.database, table.name) for table in tables} for tables in (changed, renamed))
-    for child, key, _, is_orphan in ctx.postponed_keys or ():
+    for table in (*session.write_context.busy_tables, *(one.table for one in session.transaction.deferred_triggers)):
+        if (table.database, table.name) in changed_names:
+            raise PgError(
+                "55006", f'cannot {command} "{table.name}" because it is in use or has pending trigger events'
+            )
+    for child, key, _, is_orphan in session.ctx.postponed_keys or ():
         child_name = child.database, child.name
         name = child_name if is_orphan or child_name in old_names else (key.ref_database, key.ref_table)
         if name in changed_names:

@@ -14,11 +14,14 @@ from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.rows.expressions import Scope
-from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.rows.storage import ColumnCodec, is_generated
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.postgresql.write.defaults import generate_defaults, has_own_default
-from aurora_mysql.postgresql.write.triggers import RowTriggers
+from aurora_mysql.postgresql.write.events import Event, EventRun
+from aurora_mysql.postgresql.write.key_actions import list_delegated_keys
+from aurora_mysql.postgresql.write.rules import Rules
+from aurora_mysql.postgresql.write.triggers import list_triggers
 from aurora_mysql.postgresql.write.violations import RowViolation
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -35,19 +38,22 @@ class Target(TableWriter):
 
     checks_postgresql_types = False
 
-    def __init__(self, session: Session, scope: Scope) -> None:
-        super().__init__(scope.table, make_runtime_context(session.executor.services, session.ctx))
+    def __init__(self, session: Session, scope: Scope, rules: Rules, *, is_rewrite: bool = False) -> None:
+        """The rows of a rewrite only return to their table after a schema change, so they fire no trigger."""
+        plan_ctx = make_runtime_context(session.executor.services, session.ctx)
+        super().__init__(scope.table, plan_ctx, fires_triggers=not is_rewrite)
         self.scope = scope
+        self._is_rewrite = is_rewrite
+        self.checks += [(name, ER.CHECK_CONSTRAINT_VIOLATED, rule) for name, rule in rules.checks]
+        self.generated += rules.generated
+        self.delegated_keys = list_delegated_keys(scope.statement.schema.catalog, self.table)
+        self.logged_actions = {(child.id, key.name) for child, key in self.delegated_keys}
         self.checks.sort(key=itemgetter(0))  # PostgreSQL checks them by name
         name = self.table.database, self.table.name
         self.references_itself = any((fk.ref_database, fk.ref_table) == name for fk in self.table.foreign_keys)
-        self._required = [(at, c.name) for at, c in enumerate(self.columns) if not c.nullable and c.generated is None]
+        self._required = [(at, c.name) for at, c in enumerate(self.columns) if not c.nullable and not is_generated(c)]
         self.is_referenced = name in scope.statement.schema.catalog.referencing
-        self.row_triggers = {
-            (timing, event): RowTriggers(scope, timing, event)
-            for timing in ("BEFORE", "AFTER")
-            for event in ("INSERT", "UPDATE", "DELETE")
-        }
+        self.insert_event = self.describe_event("INSERT")
         #: The names of the indexes that ON CONFLICT refers to, if the mirror had to infer them.
         self.arbiter_names: Sequence[str] | None = None
         # Their statements are planned on the public catalog, whose tables the transaction may have replaced.
@@ -61,11 +67,19 @@ class Target(TableWriter):
         #: The columns whose defaults are not left to the engine.
         self.generating_codecs = list(filter(has_own_default, scope.codecs.values()))
 
+    def describe_event(self, name: str, assigned: Collection[str] = ()) -> Event:
+        if self._is_rewrite:
+            return Event(self.table)
+        return Event.describe(self.table, name, () if name == "INSERT" else self.delegated_keys, assigned)
+
     def get_plan(self, codecs: Sequence[ColumnCodec] = ()) -> WritePlan:
         """Return the plan that inserts values for `codecs`. It can also change and delete rows."""
-        key = tuple([codec.attribute.position for codec in codecs])
+        return self.get_plan_for(tuple([codec.attribute.position for codec in codecs]))
+
+    def get_plan_for(self, key: tuple[int, ...]) -> WritePlan:
+        """Return the plan that inserts values for the columns at these positions."""
         if key not in self._plans:
-            columns = [codec.column for codec in codecs]
+            columns = [self.columns[at] for at in key]
             # A later row of the statement may be the parent of an earlier one.
             self._plans[key] = WritePlan(
                 self,
@@ -85,8 +99,8 @@ class Target(TableWriter):
         names = [*self.table.key_columns, *(name for index in self.claimed for name in index.columns)]
         names += [name for _, key in referencing for name in key.ref_columns]
         keys = {self.table.position.get(name.lower()) for name in names}
-        is_computed = self.triggers or self.row_triggers["BEFORE", "UPDATE"]
-        derived = [at for at, column in enumerate(self.columns) if column.generated is not None or column.on_update]
+        is_computed = self.triggers or any(one.timing == "BEFORE" for one in list_triggers(self.table, "UPDATE"))
+        derived = [at for at, column in enumerate(self.columns) if is_generated(column) or column.on_update]
         return "X" if is_computed or keys.intersection(assigned) or keys.intersection(derived) else "U"
 
     async def compute_default(
@@ -108,6 +122,13 @@ class Target(TableWriter):
                 raise
             raise RowViolation("23514", self.checks[number][0], self.table, row) from error
 
+    def require_unchanged(self, tx: Transaction, row: Row) -> None:
+        """Raise 27000 if a BEFORE trigger has changed or deleted a row that the statement is about to write."""
+        is_written, current = tx.own_rows(self.table).find(tx.engine.keys_of(self.table).row_key(row))
+        if is_written and current != row[: len(self.table.columns)]:
+            message = "tuple to be written was already modified by an operation triggered by the current command"
+            raise PgError("27000", message, hint="Consider using an AFTER trigger instead of a BEFORE trigger.")
+
     def build_duplicate_error(self, index: Index, row: Row) -> NoReturn:
         raise RowViolation("23505", index.name, self.table, row)
 
@@ -119,7 +140,7 @@ def is_default(node: Node) -> bool:
 def refuse_generated(codec: ColumnCodec, message: str, *, allows_identity: bool = False) -> None:
     """Raise 428C9 if only DEFAULT may be assigned to the column. `message` has a placeholder for its name."""
     name = codec.attribute.name
-    if codec.column.generated is not None:
+    if codec.is_generated:
         raise PgError("428C9", message.format(name), fields={"D": f'Column "{name}" is a generated column.'})
     if codec.attribute.is_always_identity and not allows_identity:
         detail = f'Column "{name}" is an identity column defined as GENERATED ALWAYS.'
@@ -138,6 +159,7 @@ class Assignments:
         for entry in entries:
             if not entry["resjunk"]:
                 self._add(target.scope.codecs[entry["resno"]], entry["expr"])
+        self.names = [codec.attribute.name for codec in (*self.computed, *self.defaulted)]
 
     def _add(self, codec: ColumnCodec, node: Node) -> None:
         if codec.attribute.position in self.positions:
@@ -150,7 +172,9 @@ class Assignments:
             self.computed.append(codec)
             self.nodes.append(node)
 
-    async def apply(self, session: Session, writer: RowWriter, old: Row, texts: Sequence[str | None]) -> Row | None:
+    async def apply(
+        self, session: Session, writer: RowWriter, events: EventRun, old: Row, texts: Sequence[str | None]
+    ) -> Row | None:
         """Update the locked row `old` with the values of `nodes`. Return the stored row, unless a trigger skips it."""
         target, ctx, tx, new = self._target, session.ctx, writer.tx, list(old)
         converters = target.get_converters(ctx)
@@ -160,19 +184,15 @@ class Assignments:
             else:
                 value = codec.parse(text)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
-        for codec in self.defaulted:
+        for codec in [codec for codec in self.defaulted if not codec.is_generated]:
             (value,) = await generate_defaults(session, target.table, codec, 1)
             if value is DEFAULT:
                 value = await target.compute_default(codec.column, tuple(new), ctx, tx, lenient=False)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
-        if triggers := target.row_triggers["BEFORE", "UPDATE"]:
-            if (result := await triggers.fire(session, old, tuple(new), self.positions)) is None:
-                return None
-            for number, text in result.items():
-                codec = target.scope.codecs[number]
-                if codec.column.generated is None:
-                    new[codec.attribute.position] = converters[codec.attribute.position](codec.parse(text), 1, ctx.warn)
-        (row,) = await writer.run("replace", [old + target.apply_on_update(old, tuple(new), self.positions, ctx)])
-        if triggers := target.row_triggers["AFTER", "UPDATE"]:
-            await triggers.fire(session, old, row, self.positions)
+        if (result := await events.fire_before(old, tuple(new))) is None:
+            return None
+        if events.has_row_triggers:
+            target.require_unchanged(tx, old)
+        (row,) = await writer.run("replace", [old + target.apply_on_update(old, result, self.positions, ctx)])
+        await events.add(old, row)
         return row

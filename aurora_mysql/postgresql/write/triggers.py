@@ -1,72 +1,139 @@
-"""Fire PostgreSQL's row triggers. The mirror runs them on a temporary table that has only the row in question."""
+"""Fire PostgreSQL's triggers. The mirror has each trigger function as an ordinary one, which takes and returns a row."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, nullcontext
 
-from aurora_mysql.postgresql.lexer import quote_literal, quote_name
-from aurora_mysql.postgresql.messages import encode_notice
-from aurora_mysql.postgresql.mirror.definitions import define_trigger
-from aurora_mysql.postgresql.rows.expressions import Scope
-from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.postgresql import PostgresqlTrigger
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.lexer import quote_literal, split_tokens, tokenize
+from aurora_mysql.postgresql.mirror.alterations import name_trigger_function
+from aurora_mysql.postgresql.mirror.schema import Relation
+from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.statement import Session, change_write_context
+from aurora_mysql.postgresql.write.with_writes import encode_rows, write_row_source
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.result import Value
 
-#: A function that reads the real table must not find the temporary one instead.
-_HIDE_TEMPORARY = """SELECT pg_catalog.set_config('search_path',
-    concat_ws(',', nullif(current_setting('search_path'), ''), 'pg_temp'), true)"""
-#: The texts of a row's columns, by attribute number.
-Texts = dict[int, str | None]
+#: The rows before and after a change. The old one of an insertion and the new one of a deletion are empty.
+Change = tuple[Row, Row]
 
 
-class RowTriggers:
-    """The triggers of a table with one timing and event. It is false if there are none."""
+class Trigger:
+    """One trigger, for one of its events. Its stored text is as pg_get_triggerdef() has printed it."""
 
-    def __init__(self, scope: Scope, timing: str, event: str) -> None:
-        self._codecs, self._event = scope.codecs, event
-        self._table = f"pg_temp.{quote_name(scope.relation.name)}"
-        self._definitions = [
-            define_trigger(trigger, [clause], self._table)
-            for trigger in scope.table.postgresql_triggers
-            for clause in trigger.events
-            if (trigger.timing, clause.partition(" ")[0]) == (timing, event)
+    def __init__(self, table: Table, stored: PostgresqlTrigger, clause: str) -> None:
+        self.table = table
+        self.name = stored.name
+        self.timing = stored.timing
+        self.event, *columns = (token for token in tokenize(clause) if token.text != ",")
+        self._columns = {token.name for token in columns[1:]}
+        text = stored.action
+        head, call = split_tokens(list(tokenize(text)), "EXECUTE")
+        words = [token.text for token in head]
+        level = words.index("FOR") + 2
+        self.is_row = words[level] == "ROW"
+        self.is_deferrable = words[0] == "DEFERRABLE"
+        self.is_initially_deferred = words[:3] == ["DEFERRABLE", "INITIALLY", "DEFERRED"]
+        #: The names of the transition tables, by the position of their rows in a `Change`.
+        self.transitions = {
+            int(words[at - 1] == "NEW"): head[at + 2].name for at in range(level) if words[at] == "TABLE"
+        }
+        self._condition = text[head[level + 2].start : head[-1].end] if "WHEN" in words[level:] else "true"
+        opening = next(at for at, token in enumerate(call) if token.text == "(")
+        self._function = text[call[1].start : call[opening].start]
+        self._arguments = [token.text[1:-1].replace("''", "'") for token in call[opening + 1 : -1 : 2]]
+        self._codecs: tuple[Relation, list[ColumnCodec]] | None = None
+
+    def applies_to(self, assigned: Collection[str]) -> bool:
+        """Return False for an UPDATE OF other columns than those with these names."""
+        return not self._columns or not self._columns.isdisjoint(assigned)
+
+    async def fire(
+        self, session: Session, old: Row = (), new: Row = (), changes: Sequence[Change] = ()
+    ) -> Mapping[int, Value] | None:
+        """Return the values that the function has changed, by position, or None if it has returned NULL.
+
+        `changes` are the rows of the transition tables.
+        """
+        async with self._enter(session, changes) as (sql, codecs):
+            texts = [
+                [codec.format(row[codec.attribute.position]) for codec in codecs] if row else None for row in (new, old)
+            ]
+            response = await session.mirror.query(sql, list(map(_write_record, texts)))
+        if not response.data_rows:
+            return {}
+        is_null, *results = response.decode_rows()[0]
+        if is_null == "1":
+            return None
+        if self.timing == "AFTER" or texts[0] is None:
+            return {}
+        return {
+            codec.attribute.position: codec.parse(result)
+            for codec, text, result in zip(codecs, texts[0], results, strict=True)
+            if result != text and not codec.is_generated
+        }
+
+    @asynccontextmanager
+    async def _enter(self, session: Session, changes: Sequence[Change]) -> AsyncIterator[tuple[str, list[ColumnCodec]]]:
+        """Yield the query that calls the function, and the columns that the function's account can see."""
+        function = session.catalog.objects.get((self.table.database, "FUNCTION", f"{self._function}()"))
+        definer = None if function is None else function.definer
+        await session.mirrors.follow_draft()
+        async with nullcontext() if definer is None else session.mirrors.enter_code(None, definer):
+            schema = await session.database.refresh(session.ctx)
+            if (relation := schema.find_relation(self.table)) is None:
+                raise PgError("42501", f"permission denied for table {self.table.name}")
+            codecs = self._get_codecs(relation)
+            source = write_row_source(codecs)
+            tables = {
+                name: (source, encode_rows(codecs, [one[side] for one in changes]))
+                for side, name in self.transitions.items()
+            }
+            name = f"pg_triggers.{self._function}" if function is None else name_trigger_function(function)
+            session.mirror.runs_code = True
+            session.mirror.counts_table_uses = schema.has_parsed_table_uses
+            with change_write_context(session, transition_tables=tables):
+                yield self._write_query(name, relation), codecs
+
+    def _get_codecs(self, relation: Relation) -> list[ColumnCodec]:
+        if self._codecs is None or self._codecs[0] is not relation:
+            self._codecs = (
+                relation,
+                [ColumnCodec(self.table.columns[one.position], one) for one in relation.attributes.values()],
+            )
+        return self._codecs[1]
+
+    def _write_query(self, function: str, relation: Relation) -> str:
+        new, old = (f"${number}::{relation.qualified_name}" for number in (1, 2))
+        items = ",".join(map(_quote_member, self._arguments))
+        arguments = [
+            *(self.name, self.timing, "ROW" if self.is_row else "STATEMENT", self.event.text, str(relation.oid)),
+            *(relation.name, relation.name, relation.schema, str(len(self._arguments))),
+            f"[0:{len(self._arguments) - 1}]={{{items}}}" if items else None,
         ]
+        call = f"{function}({new}, {old}, {', '.join(map(quote_literal, arguments))})"
+        rows = f"pg_catalog.unnest(ARRAY[{new}]) new, pg_catalog.unnest(ARRAY[{old}]) old"
+        source = "" if self._condition == "true" else f"FROM {rows} WHERE {self._condition}"
+        return f"SELECT pg_catalog.num_nulls(r), (r).* FROM (SELECT {call} r {source} OFFSET 0) result"
 
-    def __bool__(self) -> bool:
-        return bool(self._definitions)
 
-    async def fire(self, session: Session, old: Row, new: Row, assigned: Collection[int] = ()) -> Texts | None:
-        """Return the row that the triggers leave, or None if they skip it. `assigned` are the positions in SET."""
-        attributes = [codec.attribute for codec in self._codecs.values()]
-        columns = ", ".join(f"{quote_name(one.name)} {one.type_name}" for one in attributes)
-        setup = [
-            _HIDE_TEMPORARY,
-            f"CREATE TABLE {self._table} ({columns})",
-            *([] if self._event == "INSERT" else [self._write_insert(old)]),
-            *self._definitions,
-        ]
-        mirror = session.mirror
-        await mirror.query("SELECT")  # this begins the mirror's transaction
-        await mirror.run_script("SAVEPOINT triggers")
-        try:
-            await mirror.run_script(";".join(setup))
-            response = await mirror.query(f"{self._write_statement(old, new, assigned)} RETURNING *")
-        finally:
-            await mirror.post("ROLLBACK TO triggers; RELEASE triggers")
-        for notice in response.notices:
-            session.client.send(encode_notice(b"N", notice))
-        rows = response.decode_rows()
-        return dict(zip(self._codecs, rows[0], strict=True)) if rows else None
+def list_triggers(table: Table, event: str) -> list[Trigger]:
+    """Return the enabled triggers for an event, in the order in which they fire."""
+    ordered = sorted(table.postgresql_triggers, key=lambda stored: stored.name.encode())
+    return [
+        Trigger(table, stored, clause)
+        for stored in ordered
+        for clause in stored.events
+        if stored.is_enabled and clause.partition(" ")[0] == event
+    ]
 
-    def _write_insert(self, row: Row) -> str:
-        values = (quote_literal(codec.format(row[codec.attribute.position])) for codec in self._codecs.values())
-        return f"INSERT INTO {self._table} VALUES ({', '.join(values)})"
 
-    def _write_statement(self, old: Row, new: Row, assigned: Collection[int]) -> str:
-        if self._event != "UPDATE":
-            return self._write_insert(new) if self._event == "INSERT" else f"DELETE FROM {self._table}"
-        assignments = [
-            f"{quote_name(codec.attribute.name)} = {quote_literal(codec.format(new[at]))}"
-            for codec in self._codecs.values()
-            if (at := codec.attribute.position) in assigned or old[at] != new[at]
-        ]
-        return f"UPDATE {self._table} SET {', '.join(assignments)}"
+def _quote_member(text: str | None) -> str:
+    return "" if text is None else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def _write_record(texts: Sequence[str | None] | None) -> str | None:
+    return None if texts is None else f"({','.join(map(_quote_member, texts))})"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import groupby
@@ -19,6 +19,7 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.names import read_start
 from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.statement import Needs, Outcome, Session, Statement
+from aurora_mysql.postgresql.write.events import Event, EventRun, finish_events
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -43,7 +44,7 @@ async def plan_truncate(session: Session, statement: Statement) -> TruncatePlan:
         if not is_comma:
             name = " ".join(token.text for token in group)
             relation = await find_relation(session, name)
-            if relation is None or not isinstance(relation.source, Table):
+            if relation is None or not isinstance(relation.source, Table) or relation.source.postgresql.query:
                 raise PgError("42809", f'"{name}" is not a table')
             tables[relation.source.id] = relation.source
     return TruncatePlan(statement, list(tables.values()), options)
@@ -61,7 +62,7 @@ async def find_relation(session: Session, name: str) -> Relation | None:
 
 
 class TruncatePlan:
-    """Empties tables without firing triggers. If it `is_ddl`, it gives them new storage and counters."""
+    """Empties tables without firing row triggers. If it `is_ddl`, it gives them new storage and counters."""
 
     def __init__(self, statement: Statement, tables: list[Table], options: Sequence[str]) -> None:
         self._schema, self._tables, self._named_count = statement.schema, tables, len(tables)
@@ -85,30 +86,21 @@ class TruncatePlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "TRUNCATE TABLE", self._needs)
-        refuse_postponed(session.ctx, self._tables, (), "TRUNCATE")
+        refuse_postponed(session, self._tables, (), "TRUNCATE")
         for table in self._tables[self._named_count :]:
             notice = {"S": "NOTICE", "V": "NOTICE", "C": "00000", "M": f'truncate cascades to table "{table.name}"'}
             session.client.send(encode_notice(b"N", notice))
+        events = [EventRun(session, Event.describe(table, "TRUNCATE")) for table in self._tables]
+        for event in events:
+            await event.begin()
         if self.is_ddl:
-            await self._restart(session)
+            if not session.is_only_statement or any(table.postgresql_triggers for table in self._tables):
+                await session.enter_draft("TRUNCATE")
+            await truncate_tables(session, self._tables, _restore_starts)
         else:
             await run_write(session, self._schema, partial(self._delete_all, session))
+        await finish_events(session, events)
         return Outcome("TRUNCATE TABLE")
-
-    async def _restart(self, session: Session) -> None:
-        def restore_starts(delta: CatalogDelta) -> CatalogDelta:
-            tables = {key: one and replace(one, auto_increment=read_start(one)) for key, one in delta.tables.items()}
-            return replace(delta, tables=tables)
-
-        services, ctx = session.executor.services, session.ctx
-        if not session.is_only_statement:
-            await session.enter_draft("TRUNCATE")
-        plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=self._tables))
-        ctx.ddl.amend_delta = restore_starts
-        try:
-            await run_plan(services, ctx, plan, (), "TRUNCATE")
-        finally:
-            ctx.ddl.amend_delta = None
 
     async def _delete_all(self, session: Session, tx: Transaction) -> None:
         for table in self._tables:
@@ -121,3 +113,21 @@ class TruncatePlan:
             writer = TableWriter(table, plan_ctx, fires_triggers=False, builds_rows=False)
             rows = await query_for_write(tx, sql, tables=[table], latest=True, order=table.key_positions)
             await RowWriter(WritePlan(writer), session.ctx, tx).run_all("remove", rows)
+
+
+def _restore_starts(delta: CatalogDelta) -> CatalogDelta:
+    tables = {key: one and replace(one, auto_increment=read_start(one)) for key, one in delta.tables.items()}
+    return replace(delta, tables=tables)
+
+
+async def truncate_tables(
+    session: Session, tables: Sequence[Table], amend: Callable[[CatalogDelta], CatalogDelta]
+) -> None:
+    """Give tables new storage. `amend` may correct their new definitions."""
+    services, ctx = session.executor.services, session.ctx
+    plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=tables))
+    ctx.ddl.amend_delta = amend
+    try:
+        await run_plan(services, ctx, plan, (), "TRUNCATE")
+    finally:
+        ctx.ddl.amend_delta = None

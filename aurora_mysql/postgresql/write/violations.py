@@ -9,7 +9,8 @@ from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Index, Table
 from aurora_mysql.catalog.values.converters import to_text
 from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.mirror.names import name_constraint, name_index, split_name
+from aurora_mysql.postgresql.lexer import split_tokens, tokenize
+from aurora_mysql.postgresql.mirror.names import list_declared_columns, name_constraint, name_index, split_name
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.redo.record import Row
@@ -43,7 +44,7 @@ def describe_violation(ctx: SessionContext, schema: MirrorSchema, error: RowViol
     table, row = error.table, error.row
     if error.sqlstate == "23505":
         return _describe_duplicate(ctx, schema, error)
-    names = [column.name for column in table.user_columns]
+    names = [column.name for column in list_declared_columns(table)]
     texts = _format_values(ctx, schema, table, names, [row[table.position[name.lower()]] for name in names])
     detail = f"Failing row contains ({', '.join(map(_shorten, texts))})." if texts else ""
     if error.sqlstate == "23502":
@@ -61,10 +62,20 @@ def _describe_duplicate(ctx: SessionContext, schema: MirrorSchema, error: RowVio
     index = next(index for index in table.indexes if index.name == error.name)
     relation = next(relation for relation in schema.relations.values() if relation.source is table)
     name = relation.index_names.get(index.name) or name_index(table, index)
-    key = _format_key(ctx, schema, table, index.columns, [error.row[table.position[c.lower()]] for c in index.columns])
+    columns = _list_key_columns(table, index)
+    key = _format_key(ctx, schema, table, columns, [error.row[table.position[name.lower()]] for name in columns])
     hint = "This key compares as in MySQL, which may ignore case, accents, trailing spaces or the end of a value."
     fields = {"n": name, "D": key and f"Key {key}already exists.", "H": "" if is_exact(table, index) else hint}
     return _build_error("23505", f'duplicate key value violates unique constraint "{name}"', table, **fields)
+
+
+def _list_key_columns(table: Table, index: Index) -> Sequence[str]:
+    """Return the columns that a key is declared on, or none if it has an expression."""
+    if not index.postgresql:
+        return () if any(name.startswith(FUNCTIONAL_PREFIX) for name in index.columns) else index.columns
+    tokens = list(tokenize(index.postgresql.partition("(")[2].partition(")")[0]))
+    names = [item[0].name for item in split_tokens(tokens, ",") if item]
+    return () if any(token.text == "(" for token in tokens) or not all(map(table.column, names)) else names
 
 
 def describe_cascade(ctx: SessionContext, schema: MirrorSchema, error: CascadeViolation) -> PgError:
@@ -103,8 +114,7 @@ def _build_error(sqlstate: str, message: str, table: Table, **fields: str) -> Pg
 def _format_key(
     ctx: SessionContext, schema: MirrorSchema, table: Table, names: Sequence[str], values: Sequence[Value]
 ) -> str:
-    is_functional = any(name.startswith(FUNCTIONAL_PREFIX) for name in names)
-    texts = [] if is_functional else _format_values(ctx, schema, table, names, values)
+    texts = _format_values(ctx, schema, table, names, values) if names else []
     return f"({', '.join(names)})=({', '.join(texts)}) " if texts else ""
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from aurora_mysql.binlog.json_patch import JsonPatch
 from aurora_mysql.binlog.row_reader import MISSING
+from aurora_mysql.binlog.source_rules import fingerprint_postgresql_rules
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
@@ -23,7 +24,7 @@ from aurora_mysql.replication.replica.row_search import RowSearch
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.statements.row_writer.foreign_keys import checks_parents
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
-from aurora_mysql.sql.statements.row_writer.postgresql_columns import name_condition, refuse_unchecked
+from aurora_mysql.sql.statements.row_writer.postgresql_columns import ENDPOINT_ONLY, name_condition, refuse_unchecked
 from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
@@ -61,6 +62,8 @@ class TableApplier:
         self._own = find_own_expressions(table, self._fingerprints)
         self._own_types = find_own_types(table, self._catalog, self._fingerprints)
         own_checks = self._own.checks.union(map(name_condition, self._own_types.values()))
+        if table.has_postgresql_rules and fingerprint_postgresql_rules(table) not in (self._fingerprints or ()):
+            own_checks |= {ENDPOINT_ONLY}
         writer = self._writer = TableWriter(table, self._plan_ctx, fires_triggers=False)
         writer.checks = [
             (name, errno, condition)

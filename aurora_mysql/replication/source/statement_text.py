@@ -67,6 +67,8 @@ def describe_schema_change(
     if internal and not ends_rebuild:
         return None
     settings = _capture_settings(ctx, began) | {"sql_mode": str(mode), "changes_database": bool(delta.databases)}
+    if ctx.private_catalog is not None and words[0] == "ALTER":
+        settings["foreign_key_checks"] = False  # PostgreSQL has keys that are NOT VALID, and changes their types.
     statements = _generate_statements(ctx, words, delta, has_rows=has_rows)
     if statements is not None:
         # Tables that reference each other are logged one by one, which needs the checks off.

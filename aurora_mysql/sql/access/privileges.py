@@ -320,6 +320,17 @@ def _find_privilege_error(
     column_error: MySQLError | None = None
     required = needs.privileges | needs.columns.keys()
     unmet = [one for one in required if one[1] == INTERNAL_DATABASE or not has_privilege(catalog, accounts, *one)]
+    for privilege, database, table in required:
+        # Without policies, PostgreSQL's row-level security leaves the rows to the table's owner.
+        stored = (
+            catalog.tables.get((database, table)) if privilege in ("SELECT", "INSERT", "UPDATE", "DELETE") else None
+        )
+        if (
+            stored
+            and stored.postgresql.has_row_security
+            and not has_privilege(catalog, accounts, "ALTER", database, table)
+        ):
+            return mysql_error(ER.TABLEACCESS_DENIED_ERROR, privilege, user, host, table)
     for need in sorted(unmet, key=lambda need: _order(need, needs)):
         privilege, database, table = need
         if database == INTERNAL_DATABASE:

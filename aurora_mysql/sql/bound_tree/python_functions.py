@@ -38,6 +38,8 @@ class PythonFunction:
     is_slow: bool = False
     #: A call runs statements in the transaction.
     runs_query: bool = False
+    #: DuckDB can't make such a call.
+    is_required: bool = False
     #: A call is quick and doesn't use its `Run`, so the core may make it.
     is_pure: bool = False
     #: A call returns the rows of a table of information_schema that describes the catalog.

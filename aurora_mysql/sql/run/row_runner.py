@@ -154,7 +154,7 @@ async def start_run(
     elif not has_terms and program.native.should_skip():
         note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
         return None
-    if program.functions:
+    if program.functions or is_required:
         hold_view(tx)
     views: list[TableView | None] = []
     list_work = get_list_work(params)
@@ -178,14 +178,15 @@ async def start_run(
         attempt.execution.start_budget()
         if list_work:
             attempt.execution.allow_list_work(list_work)
-    if has_terms or program.functions:
+    if has_terms or program.functions or is_required:
         attempt.execution.set_work_limit(_MAX_TERM_WORK)
     return RowRun(program, attempt, tx, stored_tables=stored_tables)
 
 
 def needs_exact_calls(program: RowProgram) -> bool:
     """Return True if a function changes state. DuckDB might call it more or less often than MySQL does."""
-    return any([site.changes_state for site in program.functions])
+    is_required = program.has_effects and any(isinstance(one, PythonFunction) and one.is_required for one in program.calls)
+    return is_required or any([site.changes_state for site in program.functions])
 
 
 async def load_tables(program: RowProgram, tx: Transaction) -> None:

@@ -159,6 +159,7 @@ TYPED_CALLS = [
     "ST_GEOMFROMTEXT(c_varchar)", "c_bigint = c_varchar", "FIND_IN_SET(c_char, c_varchar)", "REPEAT(c_char, c_int)",
     "REPLACE(c_varchar, c_char, c_char)", "LOCATE(c_char, c_varchar, c_bigint)", "TRIM(c_char FROM c_varchar)",
     "DATE_FORMAT(c_micro, c_format)", "SUBSTRING_INDEX(c_varchar, c_char, c_bigint)", "UNHEX(c_varchar)",
+    "SHA2(c_varchar, 256)",
     *(f"{name}(c_varchar)" for name in ("LOWER", "UPPER", "REVERSE", "CHAR_LENGTH", "ASCII")),
     *(f"{name}(c_varchar, c_bigint)" for name in ("LEFT", "RIGHT", "SUBSTR", "CONCAT_WS")),
     *(f"{name}(c_varchar, c_bigint, c_char)" for name in ("LPAD", "RPAD")),

@@ -72,6 +72,7 @@ def _sha2_length(args: Arguments) -> int:
     max_length=_sha2_length,
     udf="my_sha2",
     sql="CASE WHEN {1} IN (0, 256) THEN sha256({0}) ELSE my_sha2({0}, {1}) END",
+    opcode=opcodes.String.SHA2,
 )
 def sha2(data: bytes, bits: int) -> str | None:
     return hashlib.new(_SHA2_NAMES[bits], data).hexdigest() if bits in _SHA2_NAMES else None

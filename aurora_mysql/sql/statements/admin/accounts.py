@@ -85,8 +85,9 @@ def schema_plan(plan_ctx: PlanContext, delta: Callable[[SessionContext, Catalog]
         if variables.get("transaction_read_only", ctx):
             raise mysql_error(ER.CANT_EXECUTE_IN_READ_ONLY_TRANSACTION)
         async with engine.schema.with_table_exclusive(ctx, ()):
-            change = delta(ctx, engine.catalog)
-            if change is not None:
+            if (change := delta(ctx, engine.catalog_of(ctx))) is not None and ctx.draft is not None:
+                await ctx.draft.add(change, text=ctx.ddl.text)
+            elif change is not None:
                 await engine.schema.commit(ctx, change, ())
 
     return ActionPlan(run, schema=True)

@@ -115,6 +115,8 @@ async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
     async with engine.schema.with_alter_turn(run.ctx, table) as turn:
         if table.id in engine.crashed:
             raise mysql_error(ER.CRASHED_ON_USAGE, table.name)
+        if table.has_postgresql_rules and spec.actions and not (run.ctx.private_catalog or run.ctx.origin_server_id):
+            raise unsupported("altering a table whose rows only the PostgreSQL endpoint can check or compute")
         if spec.keys_switch:
             run.note(ER.ILLEGAL_HA, table.name)
         if spec.has_order:

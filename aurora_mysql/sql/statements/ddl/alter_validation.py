@@ -67,7 +67,7 @@ def refuse_foreign_key_changes(altered: AlteredTable, catalog: Catalog, *, check
                 continue
             if column is not None and referenced is not None:
                 collations_differ = column.type.collation != referenced.type.collation
-                if not are_compatible(column.type, referenced.type) or (checked and collations_differ):
+                if not are_compatible(altered.table, column.type, referenced.type) or (checked and collations_differ):
                     raise mysql_error(ER.FK_INCOMPATIBLE_COLUMNS, name, referenced_name, fk.name)
             # If both columns are in this table, MySQL reports the earlier one.
             is_parent_first = (

@@ -124,16 +124,18 @@ def _resolve_parent_columns(table: Table, fk: ForeignKey, parent: Table) -> Fore
         child, referenced = table.column(child_name), parent.column(parent_name)
         if referenced is None or child is None:
             raise mysql_error(ER.FK_NO_COLUMN_PARENT, parent_name, fk.name, parent.name)
-        if not are_compatible(child.type, referenced.type) or child.type.collation != referenced.type.collation:
+        if not are_compatible(table, child.type, referenced.type) or child.type.collation != referenced.type.collation:
             raise mysql_error(ER.FK_INCOMPATIBLE_COLUMNS, child.name, referenced.name, fk.name)
         names.append(referenced.name)
     return replace(fk, ref_columns=tuple(names))
 
 
-def are_compatible(a: ColumnType, b: ColumnType) -> bool:
+def are_compatible(table: Table, a: ColumnType, b: ColumnType) -> bool:
     """Return True if a foreign key can link columns of these types, provided that their collations are equal."""
     if a.name == "decimal" and (a.length, a.scale) != (b.length, b.scale):
         return False
+    if {a.name, b.name} <= {"smallint", "int", "bigint"} and "ENGINE_ATTRIBUTE" in table.options:
+        return a.unsigned == b.unsigned  # PostgreSQL has defined the table, and links integers of any size.
     if a.name != b.name:
         return {a.name, b.name} in ({"char", "varchar"}, {"binary", "varbinary"})
     return a.unsigned == b.unsigned or a.name in ("decimal", "float", "double")

@@ -11,6 +11,7 @@ from itertools import islice
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.core import _native
 from aurora_mysql.core.programs import writes
+from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.python_functions import FunctionSite, Run
 from aurora_mysql.sql.context.session import SessionContext
@@ -71,6 +72,8 @@ class WritePlan:
 
     def __post_init__(self) -> None:
         if self.writer.checks_postgresql_types:
+            if self.writer.table.has_postgresql_rules and (self.inserts or self.targets or self.assignments):
+                raise unsupported("writing a table whose rows only the PostgreSQL endpoint can check or compute")
             refuse_unchecked([*self.targets, *[self.writer.columns[one.position] for one in self.assignments or ()]])
             if self.inserts:
                 refuse_unchecked(one for one in self.writer.columns if one.postgresql and one.postgresql.needs_value)

@@ -10,6 +10,7 @@ from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick
 
 _UUID = "^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$"
+ENDPOINT_ONLY = "only the PostgreSQL endpoint can write this table"
 #: The types of which every stored value is valid, or for which :func:`list_conditions` has a rule.
 _WRITABLE = ("uuid", "json", "enum", "text", "character varying", "bytea", "timestamp")
 
@@ -21,6 +22,8 @@ def name_condition(column: Column) -> str:
 
 def list_conditions(table: Table, catalog: Catalog) -> Iterator[tuple[str, str]]:
     """Yield a name and a condition that the rows must meet, for each column whose type has a rule."""
+    if table.has_postgresql_rules:  # The condition reads each column, because a cascade skips it otherwise.
+        yield ENDPOINT_ONLY, f"concat_ws('', {', '.join(backtick(one.name) for one in table.user_columns)}) IS NULL"
     for column in table.columns:
         if (declared := column.postgresql) is None:
             continue

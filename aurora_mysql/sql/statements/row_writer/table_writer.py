@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, Column, Index, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
@@ -64,6 +64,13 @@ def is_ignorable(error: MySQLError) -> bool:
     return error.errno in IGNORABLE and not isinstance(error, ProgramError)
 
 
+class RowRule(Protocol):
+    """A check or a generated column is a `RowExpression`, unless the PostgreSQL endpoint computes it."""
+
+    def describe(self, programs: list[_native.Program]) -> writes.Expr: ...
+    async def evaluate(self, row: Row, params: Sequence[Value], ctx: SessionContext, tx: Transaction, /) -> Value: ...
+
+
 class TableWriter:
     """The rules for the rows of one table. Each plan has its own, which caches what depends on session settings."""
 
@@ -73,7 +80,7 @@ class TableWriter:
     view = ""
     #: That view lacks the AUTO_INCREMENT column, so the statement doesn't change LAST_INSERT_ID().
     hides_id = False
-    #: The foreign keys, by child table id and name, whose actions a replication source logs as rows of their own.
+    #: The foreign keys, by child table id and name, whose actions a replication source or the caller carries out.
     logged_actions: Collection[tuple[int, str]] = ()
 
     def __init__(
@@ -99,10 +106,10 @@ class TableWriter:
         self._defaults: dict[str, Value] = {}
         self._default_expressions: dict[str, RowExpression] = {}
         #: CHECK constraints, and the CHECK OPTIONs (error 1369) of the views that the statement writes through.
-        self.checks: list[tuple[str, int, RowExpression]] = []
+        self.checks: list[tuple[str, int, RowRule]] = []
         #: The partitioning expression, whose value error 1526 reports when no partition matches.
         self.partition_value: RowExpression | None = None
-        self.generated: list[tuple[int, RowExpression]] = []
+        self.generated: list[tuple[int, RowRule]] = []
         if builds_rows:
             self._compile_expressions(plan_ctx)
 

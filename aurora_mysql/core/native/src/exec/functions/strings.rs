@@ -1,5 +1,6 @@
 //! String functions, on UTF-8 text unless they say otherwise. Positions count characters from 1.
 
+use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 
 use super::{Environment, like};
@@ -40,7 +41,8 @@ pub enum Function {
     LikeBytes,
     LikeEscape,
     LikePrefix,
-    /// These three take or return bytes.
+    /// These four take or return bytes.
+    Sha2,
     Ascii,
     Hex,
     Unhex,
@@ -51,6 +53,10 @@ pub enum Function {
 /// Returns a count, or 0 for a negative one.
 fn clamp(count: i128) -> usize {
     count.clamp(0, u32::MAX.into()) as usize
+}
+
+fn write_hex(data: &[u8], digits: &[u8; 16]) -> Vec<u8> {
+    data.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| digits[usize::from(digit)]).collect()
 }
 
 fn as_str(text: &[u8]) -> Option<&str> {
@@ -119,9 +125,9 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
             int(set.split(',').position(|other| other == member && !set.is_empty()).map_or(0, |at| at + 1))
         }
         (Ascii, &[Bytes(data)]) => Int(data.first().copied().unwrap_or(0).into()),
-        (Hex, &[Bytes(data)]) => {
-            let digits = data.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-            environment.make_text(digits.map(|digit| b"0123456789ABCDEF"[usize::from(digit)]).collect::<Vec<_>>())?
+        (Hex, &[Bytes(data)]) => environment.make_text(write_hex(data, b"0123456789ABCDEF"))?,
+        (Sha2, &[Bytes(data), Int(0 | 256)]) => {
+            environment.make_text(write_hex(digest(&SHA256, data).as_ref(), b"0123456789abcdef"))?
         }
         (Unhex, &[Text(digits)]) if digits.len().is_multiple_of(2) => {
             let read = |digit: u8| char::from(digit).to_digit(16);

@@ -1,0 +1,35 @@
+"""Refuse the definitions that release 0.5 can't read or would not enforce, until the whole cluster is upgraded."""
+
+from __future__ import annotations
+
+from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.catalog.postgresql import PostgresqlObject, PostgresqlTable
+from aurora_mysql.catalog.postgresql_references import list_definitions
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.util.formats import Format
+
+
+def require_formats(session: Session, delta: CatalogDelta) -> None:
+    """Raise 55000 if a change has a definition that some process of the cluster may not understand."""
+    wanted = Format.POSTGRESQL_DEFINITIONS
+    is_new = any(
+        _is_new_table(one) if isinstance(one, Table) else _is_new_object(one) for one in list_definitions(delta)
+    )
+    if is_new and not session.executor.engine.options.formats.is_active(wanted):
+        message = f"this definition needs release {wanted.release} in every process of the cluster"
+        raise PgError("55000", message, hint="Finish the upgrade; see `aurora-mysql status`.")
+
+
+def _is_new_table(table: Table) -> bool:
+    return (
+        table.has_postgresql_rules
+        or table.postgresql != PostgresqlTable()
+        or not all(key.is_validated for key in table.foreign_keys)
+        or not all(one.is_enabled and one.action.startswith("FOR EACH ROW ") for one in table.postgresql_triggers)
+    )
+
+
+def _is_new_object(one: PostgresqlObject) -> bool:
+    is_composite = one.kind == "TYPE" and not one.statements[0].startswith(f"CREATE TYPE {one.identity} AS ENUM ")
+    return is_composite or one.kind in ("PROCEDURE", "CAST", "OPERATOR", "AGGREGATE") or one.definer is not None
