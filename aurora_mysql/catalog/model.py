@@ -439,8 +439,9 @@ class Catalog:
                 by_parent.setdefault((fk.ref_database, fk.ref_table), []).append((table, fk))
         return by_parent
 
-    def apply(self, delta: CatalogDelta) -> Catalog:
-        fields: dict[str, Any] = {"version": self.version + 1}
+    def apply(self, delta: CatalogDelta, *, is_private: bool = False) -> Catalog:
+        """Return the changed catalog. One that only a single session sees keeps the version."""
+        fields: dict[str, Any] = {"version": self.version + (not is_private)}
         for name in DELTA_KINDS:
             changes = getattr(delta, name)
             if changes:

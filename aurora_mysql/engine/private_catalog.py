@@ -40,7 +40,7 @@ class PrivateCatalog:
         if self.is_empty:
             return public
         if self._catalogs is None or self._catalogs[0] is not public:
-            self._catalogs = public, replace(public.apply(self._definitions), version=public.version)
+            self._catalogs = public, public.apply(self._definitions, is_private=True)
         return self._catalogs[1]
 
     def split(self, delta: CatalogDelta) -> tuple[CatalogDelta, CatalogDelta]:

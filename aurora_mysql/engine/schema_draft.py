@@ -93,7 +93,7 @@ class SchemaDraft:
         if not self._steps:
             return public
         if self._catalogs is None or self._catalogs[0] is not public:
-            self._catalogs = public, replace(public.apply(self._merge_changes()), version=public.version)
+            self._catalogs = public, public.apply(self._merge_changes(), is_private=True)
         return self._catalogs[1]
 
     @property

@@ -1,27 +1,42 @@
-"""Test exception handlers and notifications in DO blocks, functions and triggers."""
+"""Test the refusals, privileges, cancels and notifications of DO blocks, functions and triggers."""
 
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
 import pytest
 
+from tests.support.cluster import wait_for
 from tests.support.postgresql_scripts import assert_same_results, run_statement
 
 FUNCTIONS = """
-    CREATE TABLE t (a int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE SEQUENCE s;
-    CREATE FUNCTION lookup() RETURNS int LANGUAGE plpgsql AS $$ DECLARE n int;
-        BEGIN SELECT a INTO STRICT n FROM t; RETURN n; EXCEPTION WHEN OTHERS THEN RETURN 0; END $$;
+    CREATE TABLE t (a int PRIMARY KEY); INSERT INTO t VALUES (1);
+    CREATE FUNCTION parsed() RETURNS bigint LANGUAGE sql RETURN (SELECT count(*) FROM t);
+    CREATE FUNCTION wipe() RETURNS int LANGUAGE sql AS 'DELETE FROM t RETURNING a';
     CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$
         BEGIN NEW.a := txid_current(); RETURN NEW; EXCEPTION WHEN OTHERS THEN RETURN NEW; END $$;
     CREATE TRIGGER stamp BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION stamp()"""
 REFUSED_IN_BLOCKS = (
-    "UPDATE t SET a = 9",
-    "ALTER TABLE t ADD b int; EXECUTE 'UPDATE t SET b = a'",
-    "CREATE TABLE u (a int); INSERT INTO u VALUES (1)",
-    "CREATE TABLE u AS TABLE t",
-    "TRUNCATE t",
-    "PERFORM setval('s', 9)",
-    "PERFORM lookup()",
+    "UPDATE t SET a = 9; PERFORM ctid FROM t",
+    "EXECUTE 'ALTER TABLE t FORCE ROW LEVEL SECURITY'",
+    "INSERT INTO t VALUES (2)",
+    "PERFORM parsed()",
     "PERFORM txid_current()",
-    "SET LOCAL client_min_messages = error; DELETE FROM t",
+    "PERFORM FROM t WHERE a = wipe()",
+    "DELETE FROM t; COMMIT",
+    "CALL mirror_drop('t')",
+    "SET LOCAL client_min_messages = error; CREATE TABLE u (a money)",
 )
+GUARDED = """
+    CREATE TABLE secret (a int); INSERT INTO secret VALUES (7); CREATE TABLE open (a int);
+    CREATE TABLE audit (who text);
+    CREATE FUNCTION peek() RETURNS int LANGUAGE plpgsql AS $$ DECLARE n int;
+        BEGIN EXECUTE 'SELECT a FROM secret' INTO n; RETURN n; END $$;
+    CREATE FUNCTION wipe() RETURNS void LANGUAGE sql AS 'DELETE FROM open';
+    CREATE FUNCTION reveal(n int) RETURNS TABLE (a int, who text) SECURITY DEFINER LANGUAGE sql
+        AS 'SELECT peek() + n, current_user || '' '' || session_user';
+    CREATE FUNCTION note() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql
+        AS $$ BEGIN INSERT INTO audit VALUES (session_user); RETURN NEW; END $$;
+    CREATE TRIGGER note BEFORE INSERT ON open FOR EACH ROW EXECUTE FUNCTION note()"""
 NOTIFYING = (
     """CREATE TABLE t (a text);
     CREATE FUNCTION announce() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -45,9 +60,69 @@ NOTIFYING = (
 def test_handlers_do_not_hide_refusals(pg):
     pg.execute(FUNCTIONS)
     blocks = [f"DO $$ BEGIN {sql}; EXCEPTION WHEN OTHERS THEN NULL; END $$" for sql in REFUSED_IN_BLOCKS]
-    for sql in (*blocks, *["SELECT lookup()", "INSERT INTO t VALUES (2)"] * 2):
+    for sql in (*blocks, *["SELECT parsed()", "INSERT INTO t VALUES (2)", "CALL mirror_drop('t')"] * 2):
         assert run_statement(pg, sql) == "0A000", sql
     assert pg.execute("TABLE t").fetchall() == [(1,)]
+
+
+def test_code_has_the_privileges_of_its_caller_or_definer(endpoint, database, pg, mysql):
+    pg.execute(GUARDED)
+    user = f"user_{database}"
+    mysql.query(f"CREATE USER {user} IDENTIFIED BY 'password'")
+    pg.execute(f"GRANT SELECT, INSERT ON open TO {user}")
+    with psycopg.connect(endpoint.dsn(database, user, "password"), autocommit=True) as limited:
+        for sql, sqlstate in {"SELECT peek()": "42P01", "SELECT wipe()": "42501", "SELECT reveal(1)": "42501"}.items():
+            assert run_statement(limited, sql) == sqlstate, sql
+        limited.execute("INSERT INTO open VALUES (1)")
+        assert pg.execute("TABLE audit").fetchall() == [(user,)]
+        mysql.query(f"GRANT EXECUTE, ALTER ROUTINE, CREATE ROUTINE ON {database}.* TO {user}")
+        assert limited.execute("SELECT * FROM reveal(1)").fetchall() == [(8, f"admin {user}")]
+        assert run_statement(limited, "SELECT * FROM reveal(1), peek()") == "42P01"
+        assert run_statement(limited, "ALTER FUNCTION reveal SET search_path = public") == "42501"
+        limited.execute("""CREATE OR REPLACE FUNCTION reveal(n int) RETURNS TABLE (a int, who text) SECURITY DEFINER
+            LANGUAGE sql AS 'SELECT peek(), NULL::text'""")
+    assert run_statement(pg, "SELECT reveal(1)") == "42P01"
+
+
+@pytest.mark.parametrize("wait", ["PERFORM pg_sleep(60)", "UPDATE t SET a = 3 WHERE a = 1"])
+def test_a_cancel_undoes_the_statement_and_frees_its_locks(endpoint, database, pg, wait):
+    pg.execute("CREATE TABLE t (a int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    work = f"INSERT INTO t VALUES (2); RAISE NOTICE 'ready'; PERFORM FROM t; {wait}"
+    block = f"DO $$ BEGIN {work}; EXCEPTION WHEN OTHERS THEN NULL; END $$"
+    with endpoint.connect(database) as other, other.transaction(), ThreadPoolExecutor(1) as pool:
+        other.execute("SELECT FROM t FOR UPDATE")
+        pg.execute("BEGIN; INSERT INTO t VALUES (5); SAVEPOINT s")
+        running = pool.submit(run_statement, pg, block)
+        written = "SELECT 1 FROM information_schema.innodb_trx WHERE trx_rows_modified = 2"
+        wait_for(lambda: endpoint.cluster.query(written), 20, "the block's insertion")
+        pg.cancel_safe()
+        assert running.result(20) == "57014"
+        pg.execute("ROLLBACK TO s")
+        other.execute("SET lock_timeout = '1s'; INSERT INTO t VALUES (2)")
+        pg.execute("COMMIT")
+    assert pg.execute("TABLE t ORDER BY a").fetchall() == [(1,), (2,), (5,)]
+
+
+def test_concurrent_calls_lose_no_update(endpoint, database, pg):
+    pg.execute("""CREATE TABLE c (id int PRIMARY KEY, n int); INSERT INTO c VALUES (1, 0);
+        CREATE FUNCTION bump() RETURNS int LANGUAGE plpgsql AS $$ DECLARE old int;
+        BEGIN SELECT n INTO old FROM c WHERE id = 1 FOR UPDATE; UPDATE c SET n = old + 1; RETURN old; END $$""")
+
+    def call(number):
+        with endpoint.connect(database) as connection:
+            connection.execute(f"CREATE TABLE other{number} (a int)")
+            return [connection.execute("SELECT bump()").fetchone()[0] for _ in range(25)]
+
+    with ThreadPoolExecutor(4) as pool:
+        assert sorted(value for values in pool.map(call, range(4)) for value in values) == list(range(100))
+
+
+def test_recursion_has_a_limit(pg):
+    pg.execute("""CREATE TABLE t (a int); CREATE FUNCTION again() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO t VALUES (1); RETURN NEW; END';
+        CREATE TRIGGER again AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION again()""")
+    assert run_statement(pg, "INSERT INTO t VALUES (1)") == "54001"
+    assert pg.execute("TABLE t").fetchall() == []
 
 
 def test_handlers_catch_other_errors(pg, oracle):

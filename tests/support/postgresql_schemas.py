@@ -15,7 +15,8 @@ from tests.support.postgresql import Server
 _USER_SCHEMA = "nspname !~ '^pg_|^information_schema$'"
 _RELATIONS = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
 _CATALOG_QUERIES = (
-    f"""SELECT 'column', c.oid::regclass::text, relkind::text, rank() OVER (PARTITION BY c.oid ORDER BY attnum), attname,
+    f"""SELECT 'column', c.oid::regclass::text, relkind::text, rank() OVER (PARTITION BY c.oid ORDER BY attnum),
+        attname,
         format_type(atttypid, atttypmod), attnotnull, attidentity::text, attgenerated::text, pg_get_expr(adbin, adrelid)
     FROM {_RELATIONS} JOIN pg_attribute ON attrelid = c.oid LEFT JOIN pg_attrdef ON (adrelid, adnum) = (c.oid, attnum)
     WHERE {_USER_SCHEMA} AND relkind IN ('r', 'p', 'v', 'm') AND attnum > 0 AND NOT attisdropped""",

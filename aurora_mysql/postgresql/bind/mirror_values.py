@@ -73,7 +73,7 @@ class MirrorValues:
 
 
 def ask_mirror(scope: RowScope, node: Node) -> Bound:
-    """Bind an expression whose value the program requests for each row. A function in it may read tables, but not write."""
+    """Bind an expression whose value the program requests for each row. Its functions may only read tables."""
     if node["node"] in _INPUT_NODES or node.get("paramkind"):
         raise NeedsDuckDB
     binding = scope.binding

@@ -140,7 +140,7 @@ class _Outline:
 
 
 def uses_session(tokens: Sequence[Token], session_names: Collection[str]) -> bool:
-    """Return True if a query or an expression may use a relation, or one of the functions and types in `session_names`."""
+    """Return True if a query or an expression may use a relation, or a function or a type in `session_names`."""
     for name in _Outline(tokens).list_names():
         last = tokens[name.end - 1]
         is_call = name.end < len(tokens) and tokens[name.end].text == "("

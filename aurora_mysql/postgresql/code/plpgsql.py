@@ -150,7 +150,7 @@ class _Rewriter:
         self._rewrite_text(self._read_until(*ends), names, "::pg_catalog.bool")
 
     def _write_value(self, expression: Sequence[Token], names: Names) -> str:
-        """Return an expression with the same type. The value of one that uses tables is fetched before the statement."""
+        """Return an expression with the same type. If it uses tables, its value is fetched before the statement."""
         text = self._get_text(expression)
         if not uses_session(expression, self._session_names):
             return text

@@ -29,7 +29,7 @@ class Options(NamedTuple):
         is_dynamic: the text comes from EXECUTE, so it has parameters instead of variables.
         may_stay: the code can run the text by itself, if that needs no session.
         result_types: the types for the use "cast".
-        definer_function: if set, the session ignores the text, and calls the function with this identity as its definer.
+        definer_function: if set, the session ignores the text, and calls the function of this identity as its definer.
     """
 
     use: Use = "none"

@@ -129,7 +129,11 @@ class TableChange:
         """True if a new foreign key is NOT VALID, or if MySQL would refuse the new type of an existing key's column."""
         table = self.table
         linked = {name for key in table.foreign_keys for name in key.columns}
-        linked.update(name for _, key in self._schema.catalog.referencing.get((table.database, table.name), ()) for name in key.ref_columns)
+        linked.update(
+            name
+            for _, key in self._schema.catalog.referencing.get((table.database, table.name), ())
+            for name in key.ref_columns
+        )
         pairs = ((old, self._columns.get(number, old)) for number, old in self._original_columns.items())
         is_retyped = any(old.name in linked and old.type.name != new.type.name for old, new in pairs)
         validations = {key.is_validated for key in self.constraints.new_keys}

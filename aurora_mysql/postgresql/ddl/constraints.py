@@ -71,7 +71,9 @@ class ConstraintChange:
         for one in added:
             if one.condition:
                 self._add_check(one)
-        self.new_keys = [self._build_key(one, self._name_constraint(one.name), new.oid) for one in added if not one.condition]
+        self.new_keys = [
+            self._build_key(one, self._name_constraint(one.name), new.oid) for one in added if not one.condition
+        ]
         self.foreign_keys += self.new_keys
         self.additions += [foreign_key_line(key, self._table) for key in self.new_keys]
         self.rules += self._hidden_rules.values()

@@ -21,7 +21,9 @@ from aurora_mysql.sql.context.session import SessionContext
 #: The privileges on the database for creating, changing and dropping an object.
 _PRIVILEGES = {
     "VIEW": ("CREATE VIEW", "DROP", "DROP"),
-    **dict.fromkeys((*ROUTINE_KINDS, "AGGREGATE", "OPERATOR", "CAST"), ("CREATE ROUTINE", "ALTER ROUTINE", "ALTER ROUTINE")),
+    **dict.fromkeys(
+        (*ROUTINE_KINDS, "AGGREGATE", "OPERATOR", "CAST"), ("CREATE ROUTINE", "ALTER ROUTINE", "ALTER ROUTINE")
+    ),
 }
 _USUAL_PRIVILEGES = ("CREATE", "ALTER", "DROP")
 

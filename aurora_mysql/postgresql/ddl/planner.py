@@ -68,7 +68,9 @@ class _ChangeInParts:
         await session.enter_draft("ALTER TABLE")
         await session.mirrors.follow_draft()
         async with session.database.hold(session.ctx) as schema:
-            await try_statement(session, session.database, schema, self.form)  # PostgreSQL has its own order of actions.
+            await try_statement(
+                session, session.database, schema, self.form
+            )  # PostgreSQL has its own order of actions.
         for sql in self.form.parts:
             await session.execute(await session.analyse(sql), (), ())
         return Outcome("ALTER TABLE")
@@ -179,7 +181,10 @@ class _Application:
             return True
         if self._type_change is not None:
             catalog = self._schema.catalog
-            return any(may_contain(catalog, self._ctx.database, one.type_name, self._type_change.identity) for one in new.columns)
+            return any(
+                may_contain(catalog, self._ctx.database, one.type_name, self._type_change.identity)
+                for one in new.columns
+            )
         return form.restarts_sequence and any(column.sequence_oid in self._trial.locked for column in new.columns)
 
     def _gains_reference(self, new: PgTable) -> bool:

@@ -22,7 +22,8 @@ from aurora_mysql.postgresql.statement import Session, Statement
 
 _CREATE = re.compile(
     r"(?P<verb>CREATE (?:OR REPLACE )?)(?P<temporary>(?:GLOBAL |LOCAL )?TEMP(?:ORARY)? )?(?:UNLOGGED |RECURSIVE )?"
-    r"(?P<kind>TABLE|(?:MATERIALIZED )?VIEW|SEQUENCE|TYPE|DOMAIN|FUNCTION|PROCEDURE) (?:IF NOT EXISTS )?(?=\S+ (?P<dot>\. )?)"
+    r"(?P<kind>TABLE|(?:MATERIALIZED )?VIEW|SEQUENCE|TYPE|DOMAIN|FUNCTION|PROCEDURE) "
+    r"(?:IF NOT EXISTS )?(?=\S+ (?P<dot>\. )?)"
 )
 _ON_COMMIT = re.compile(r" ON COMMIT (DROP|PRESERVE ROWS|DELETE ROWS) ")
 

@@ -106,7 +106,9 @@ class _Explainer:
         if not statement.schema.find_user_tables(tree):
             return make_node("Result")
         check_privileges(session, collect_privileges(statement))
-        if (divided := plan_substatement(statement, await load_builtins(session.mirror, statement.schema.added))) is not None:
+        if (
+            divided := plan_substatement(statement, await load_builtins(session.mirror, statement.schema.added))
+        ) is not None:
             part, rest = await divided.analyse(session)
             node = await _Explainer(session, self.explained, analyzes=False).describe(rest, [*params, "[]"])
             add_subplan(node, await self.describe(part, params), "InitPlan")

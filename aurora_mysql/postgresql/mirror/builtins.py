@@ -35,7 +35,8 @@ SELECT (SELECT json_agg(json_build_array(
 _BUILTIN_QUERY = _QUERY.format(types="oid < 16384", prefix="''", others="schema = 'pg_catalog'::regnamespace")
 _USER_QUERY = _QUERY.format(
     types="""oid >= 16384 AND mirror_is_user_schema(typnamespace) AND NOT EXISTS (
-        SELECT FROM pg_class c WHERE c.oid = (SELECT typrelid FROM pg_type WHERE oid IN (t.oid, t.typelem) AND typrelid <> 0)
+        SELECT FROM pg_class c
+        WHERE c.oid = (SELECT typrelid FROM pg_type WHERE oid IN (t.oid, t.typelem) AND typrelid <> 0)
             AND relkind <> 'c')""",
     prefix="schema::regnamespace || '.'",
     others="oid >= 16384 AND mirror_is_user_schema(schema)",

@@ -1,4 +1,4 @@
--- The part of the template that users' rewritten code calls. See the package `code`, and code_run.py.
+-- The part of the template that users' rewritten code calls. See the package `code`, and callbacks.py.
 
 CREATE SCHEMA pg_triggers;
 GRANT USAGE ON SCHEMA pg_triggers TO PUBLIC;
@@ -53,7 +53,7 @@ CREATE FUNCTION mirror_enter_block() RETURNS bool LANGUAGE sql
 RETURN mirror_set_config('endpoint.is_new_block', 'on', true) IS NULL;
 
 -- Counts the uses of the mirror's empty tables. Unlike their locks, this includes blocks that were rolled back.
-CREATE FUNCTION mirror_count_uses() RETURNS bigint LANGUAGE sql
+CREATE FUNCTION mirror_count_uses() RETURNS bigint SECURITY DEFINER SET search_path = pg_catalog, pg_temp LANGUAGE sql
 RETURN (
     SELECT coalesce(sum(pg_stat_get_xact_numscans(oid) + pg_stat_get_xact_tuples_inserted(oid)), 0) FROM pg_class
     WHERE oid >= 16384 AND mirror_is_user_schema(relnamespace));

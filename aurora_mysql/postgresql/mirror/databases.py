@@ -213,7 +213,11 @@ class MirrorDatabase:
         return self._contents.build_schema(catalog, self._template.last_oid)
 
     async def _define_relations(
-        self, catalog: Catalog, ctx: SessionContext, visibility: Visibility, views: Mapping[str, tuple[View, Sequence[Column]]]
+        self,
+        catalog: Catalog,
+        ctx: SessionContext,
+        visibility: Visibility,
+        views: Mapping[str, tuple[View, Sequence[Column]]],
     ) -> dict[str, Definition]:
         schemas = {one.name for key, one in catalog.objects.items() if key[1] == "SCHEMA" and key[0] == self._database}
         schemas.add(TEMPORARY_SCHEMA)

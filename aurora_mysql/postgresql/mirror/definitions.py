@@ -28,8 +28,12 @@ RANDOM_UUID = re.compile(r"gen_random_uuid\(\)|uuidv4\(\)|\w+\.uuid_generate_v4\
 _MYSQL_CURRENT_TIME = re.compile(r"(?i)(CURRENT_TIMESTAMP|now)(\(\d?\))?")
 #: A MySQL expression that compares nothing, so that collations don't affect it.
 _CONCATENATION = re.compile(r"concat\((`[^`]*`|'[^']*'|_utf8mb4|[, ])*\)")
-_SPELLED_NUMBER = re.compile(rf"('?)(?P<digits>{NUMBER.pattern})\1(::(smallint|integer|bigint|numeric|real|double precision))?")
-_SPELLED_NULL = re.compile(r"NULL::(character varying|bpchar|numeric|bit varying|\"bit\"|time(stamp)? with(out)? time zone)")
+_SPELLED_NUMBER = re.compile(
+    rf"('?)(?P<digits>{NUMBER.pattern})\1(::(smallint|integer|bigint|numeric|real|double precision))?"
+)
+_SPELLED_NULL = re.compile(
+    r"NULL::(character varying|bpchar|numeric|bit varying|\"bit\"|time(stamp)? with(out)? time zone)"
+)
 _STRING_TYPES = ("text", "character varying", "bpchar")
 _PRIVILEGES = {
     "SELECT": "SELECT", "INSERT": "INSERT", "UPDATE": "UPDATE", "DELETE": "DELETE", "DROP": "TRUNCATE",

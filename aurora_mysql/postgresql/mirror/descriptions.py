@@ -21,7 +21,8 @@ from aurora_mysql.postgresql.mirror.template import fetch_objects
 RELATION_KINDS = ("VIEW", "SEQUENCE")
 _BATCH_SIZE = 200
 _DESCRIBE = """
-SELECT name, c.oid::bigint, reltype::bigint AS type_oid, (SELECT typarray::bigint FROM pg_type WHERE oid = reltype) AS array_oid,
+SELECT name, c.oid::bigint, reltype::bigint AS type_oid,
+    (SELECT typarray::bigint FROM pg_type WHERE oid = reltype) AS array_oid,
     CASE relkind WHEN 'v' THEN pg_get_viewdef(c.oid) END AS query,
     ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum) AS fields,
     ARRAY(SELECT json_build_array(base.oid::bigint, base.typmod, attidentity = 'a', attgenerated <> '',
@@ -75,7 +76,8 @@ class Descriptions:
             if row := rows.get(definition.qualified_name):
                 self._add(definition, row, rows.get(definition.qualify(definition.sequence_name)))
         populated = [
-            f"UPDATE pg_class SET relispopulated = {one.source.postgresql.is_populated} WHERE oid = {row['oid']} AND relkind = 'm'"
+            f"UPDATE pg_class SET relispopulated = {one.source.postgresql.is_populated} "
+            f"WHERE oid = {row['oid']} AND relkind = 'm'"
             for one in wanted
             if isinstance(one.source, Table) and one.source.postgresql.query and (row := rows.get(one.qualified_name))
         ]

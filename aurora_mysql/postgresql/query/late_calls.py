@@ -1,4 +1,4 @@
-"""Call the functions of a select list after DuckDB has finished the query, so that each call happens once, and can run statements."""
+"""Call the functions of a select list after DuckDB has finished, so that each call happens once and can query."""
 
 from __future__ import annotations
 
@@ -42,7 +42,11 @@ class LateCalls:
         """Return None unless the select list may use tables or has effects, and nothing else needs its values."""
         tree = statement.tree
         assert tree is not None
-        calling = [target for target in tree["targetList"] or () if may_use_tables(target, builtins) or calls_effects(target, builtins)]
+        calling = [
+            target
+            for target in tree["targetList"] or ()
+            if may_use_tables(target, builtins) or calls_effects(target, builtins)
+        ]
         is_needed_earlier = tree["hasTargetSRFs"] or any(target["ressortgroupref"] for target in calling)
         return cls(statement, tree, builtins) if calling and not is_needed_earlier else None
 
@@ -79,7 +83,7 @@ class LateCalls:
 
 
 def may_use_tables(root: object, builtins: Builtins) -> bool:
-    functions = (builtins.functions.get(node.get("funcid", node.get("opfuncid", 0))) for node in walk(root))
+    functions = (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
     return any(function is not None and function.may_use_tables for function in functions)
 
 

@@ -80,7 +80,10 @@ def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int
         has_object_constants=any(node.get("consttype") in _OBJECT_TYPE_OIDS for node in nodes),
         needs_facts=tree is not None and (database.check_query(tree, schema) or "reltuples" in statement.sql),
         changes_settings=any(node.get("funcid") in database.setting_functions for node in nodes),
-        calls_functions=any(node.get("funcid", node.get("opfuncid", node.get("aggfnoid"))) in added or node["node"] == "COERCETODOMAIN" for node in nodes),
+        calls_functions=any(
+            node.get("funcid", node.get("opfuncid", node.get("aggfnoid"))) in added or node["node"] == "COERCETODOMAIN"
+            for node in nodes
+        ),
     )
 
 
@@ -111,7 +114,8 @@ def _rewrite_select_into(statement: Statement) -> str:
         end += 2
     words = [token.text for token in options if token.keyword != "TABLE"]
     name = "".join(token.text for token in tokens[len(options) : end])
-    return f"CREATE {' '.join(words)} TABLE {name} AS {statement.sql[: query[-1].end]} {statement.sql[tokens[end - 1].end :]}"
+    select = f"{statement.sql[: query[-1].end]} {statement.sql[tokens[end - 1].end :]}"
+    return f"CREATE {' '.join(words)} TABLE {name} AS {select}"
 
 
 def _check_command(tree: Node, schema: MirrorSchema) -> None:

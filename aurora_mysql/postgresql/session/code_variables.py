@@ -1,4 +1,4 @@
-"""Turn the variables in a statement of code into parameters. The mirror's analysis decides which names are variables."""
+"""Turn the variables in a statement of code into parameters. The mirror decides which names are variables."""
 
 from __future__ import annotations
 

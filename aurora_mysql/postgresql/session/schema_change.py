@@ -18,7 +18,9 @@ def list_kept_relations(old: MirrorSchema, new: MirrorSchema) -> set[int]:
     if before.major_version != after.major_version or not _has_same_objects(before, after):
         return set()
     # A changed grant gives a relation a new object id.
-    kept = {oid for oid, one in new.relations.items() if old.relations.get(oid) == one}
+    kept = {
+        oid for oid, one in new.relations.items() if (before_one := old.relations.get(oid)) is one or before_one == one
+    }
     added = {_strip_schema(one.source.name) for oid, one in new.relations.items() if oid not in kept}
     may_shadow_object = any(_strip_schema(one.name) in added for one in after.objects.values())
     if may_shadow_object or any(name.startswith("pg_") for name in added):

@@ -51,7 +51,9 @@ def _translate_series(scope: SqlScope, function: Node) -> Subquery | None:
 
 
 def _format_set_call(scope: SqlScope, node: Node) -> list[str | Value]:
-    if not node.get("funcretset") and node.get("funcresulttype") != types.RECORD:
+    # A function with constant arguments runs once, before DuckDB starts, so it can run statements.
+    is_code = node["node"] == "FUNCEXPR" and scope.translation.builtins.get_function(node["funcid"]).may_use_tables
+    if not (node.get("funcretset") or is_code) and node.get("funcresulttype") != types.RECORD:
         return ["COALESCE(", scope.translate(node), ")"]  # FROM takes any expression that looks like a call
     return format_call(scope, node)[1]
 

@@ -136,7 +136,8 @@ class _Writer:
         guards = " OR ".join(f"({clause.guard})" for clause in changes)
         matches = f"SELECT count(*) FROM {self._source} WHERE {self._link} AND ({guards})"
         duplicates = f"{self._prefix} SELECT 1 FROM {self._target} WHERE ({matches}) > 1 LIMIT 1"
-        lock = f"{self._prefix} SELECT 1 FROM {self._target}, {self._source} WHERE {self._link} FOR NO KEY UPDATE OF {self._alias}"
+        matches = f"SELECT 1 FROM {self._target}, {self._source} WHERE {self._link}"
+        lock = f"{self._prefix} {matches} FOR NO KEY UPDATE OF {self._alias}"
         writes = [f"{self._prefix} {sql}" for sql in (*insertions, *map(self._write_change, changes))]
         return MergePlan(
             self._statement,
@@ -164,4 +165,5 @@ class _Writer:
         columns = f"({', '.join(given)})" if given else ""
         condition = f"NOT EXISTS (SELECT FROM {self._target} WHERE {self._link}) AND {clause.guard}"
         query = f"SELECT {', '.join(given.values())} FROM {self._source} WHERE {condition}"
-        return f"INSERT INTO {self._scope.relation.qualified_name} {columns} {self._get_text(head) if tail else ''} {query}"
+        overriding = self._get_text(head) if tail else ""
+        return f"INSERT INTO {self._scope.relation.qualified_name} {columns} {overriding} {query}"

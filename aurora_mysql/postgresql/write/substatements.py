@@ -139,7 +139,9 @@ def _locate_effects(statement: Statement, builtins: Builtins) -> set[int]:
         if cte["cterefcount"] and not cte["cterecursive"] and query["commandType"] == SELECT:
             for node in walk([query["targetList"], [entry.get("functions") for entry in query["rtable"] or ()]]):
                 function = builtins.functions.get(node.get("funcid", 0))
-                has_effect = function is not None and (has_effects(function) or (function.is_volatile and function.may_use_tables))
+                has_effect = function is not None and (
+                    has_effects(function) or (function.is_volatile and function.may_use_tables)
+                )
                 if has_effect and 0 <= node["location"] < len(statement.sql.encode()):
                     offsets.add(len(statement.source[: node["location"]].decode()))
     return offsets

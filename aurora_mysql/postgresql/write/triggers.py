@@ -1,4 +1,4 @@
-"""Fire PostgreSQL's triggers. The mirror has each trigger function as an ordinary one, which takes and returns a row."""
+"""Fire PostgreSQL's triggers. The mirror has each trigger function as an ordinary one that takes and returns a row."""
 
 from __future__ import annotations
 

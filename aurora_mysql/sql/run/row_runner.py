@@ -185,7 +185,9 @@ async def start_run(
 
 def needs_exact_calls(program: RowProgram) -> bool:
     """Return True if a function changes state. DuckDB might call it more or less often than MySQL does."""
-    is_required = program.has_effects and any(isinstance(one, PythonFunction) and one.is_required for one in program.calls)
+    is_required = program.has_effects and any(
+        isinstance(one, PythonFunction) and one.is_required for one in program.calls
+    )
     return is_required or any([site.changes_state for site in program.functions])
 
 

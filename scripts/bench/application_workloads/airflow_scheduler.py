@@ -9,13 +9,15 @@ import sys
 import time
 from pathlib import Path
 
-from recording import DATABASE_PORT, iterate_rounds
+from recording import DATABASE_PORT, POSTGRESQL_URL, iterate_rounds
 from web_server import Client, find_free_port, run_process, serve
 
 HOME = Path("site").resolve()
 PORT = find_free_port()
 AIRFLOW = Path(sys.executable).with_name("airflow")
 PIPELINE = "/api/v2/dags/pipeline"
+URL = POSTGRESQL_URL or f"mysql://root@127.0.0.1:{DATABASE_PORT}/airflow"
+DRIVER, ASYNC_DRIVER = ("psycopg2", "asyncpg") if POSTGRESQL_URL else ("pymysql", "aiomysql")
 CONFIG = f"""
 [core]
 load_examples = False
@@ -25,8 +27,8 @@ dagbag_import_timeout = 300
 simple_auth_manager_all_admins = True
 execution_api_server_url = http://127.0.0.1:{PORT}/execution/
 [database]
-sql_alchemy_conn = mysql+pymysql://root@127.0.0.1:{DATABASE_PORT}/airflow
-sql_alchemy_conn_async = mysql+aiomysql://root@127.0.0.1:{DATABASE_PORT}/airflow
+sql_alchemy_conn = {URL.replace(":", f"+{DRIVER}:", 1)}
+sql_alchemy_conn_async = {URL.replace(":", f"+{ASYNC_DRIVER}:", 1)}
 [api]
 host = 127.0.0.1
 port = {PORT}

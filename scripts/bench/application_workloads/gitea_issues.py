@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import subprocess
 from pathlib import Path
+from urllib.parse import urlsplit
 
-from recording import DATABASE_PORT, iterate_rounds
+from recording import DATABASE_PORT, POSTGRESQL_URL, iterate_rounds
 from web_server import Client, find_free_port, serve
 
 HOME = Path("site").resolve()
@@ -16,6 +17,7 @@ REPOSITORY = "/api/v1/repos/alice/project"
 GITEA = ["gitea", "--work-path", HOME, "--config", HOME / "app.ini"]
 #: Gitea refuses to run as root.
 ACCOUNT = {"user": "nobody"} if os.geteuid() == 0 else {}
+URL = urlsplit(POSTGRESQL_URL or f"mysql://root@127.0.0.1:{DATABASE_PORT}/gitea")
 CONFIG = f"""
 [server]
 HTTP_ADDR = 127.0.0.1
@@ -24,10 +26,11 @@ ROOT_URL = http://127.0.0.1:{PORT}/
 DISABLE_SSH = true
 OFFLINE_MODE = true
 [database]
-DB_TYPE = mysql
-HOST = 127.0.0.1:{DATABASE_PORT}
-NAME = gitea
-USER = root
+DB_TYPE = {"postgres" if POSTGRESQL_URL else "mysql"}
+HOST = 127.0.0.1:{URL.port}
+NAME = {URL.path[1:]}
+USER = {URL.username}
+PASSWD = {URL.password or ""}
 [security]
 INSTALL_LOCK = true
 [cron.update_checker]

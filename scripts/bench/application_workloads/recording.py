@@ -1,7 +1,8 @@
 """Tell the recording proxy where rounds and requests begin.
 
 A workload's arguments are the proxy's port and the number of rounds. What it sends before the first round is the
-installation. Every round makes the same requests with new values.
+installation. Every round makes the same requests with new values. A third argument is the URL of a PostgreSQL database,
+which the application then uses directly.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Iterator
 
 DATABASE_PORT = int(sys.argv[1])
 _ROUND_COUNT = int(sys.argv[2])
+POSTGRESQL_URL = sys.argv[3] if len(sys.argv) > 3 else ""
 
 
 def iterate_rounds() -> Iterator[int]:

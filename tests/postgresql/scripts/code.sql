@@ -91,6 +91,7 @@ SELECT n.* FROM below(3) b JOIN n ON n.id = b ORDER BY 1; SELECT id FROM n WHERE
 SELECT remember(id), rank() OVER (ORDER BY up) FROM n WHERE id < 5 ORDER BY id LIMIT 3;
 WITH done AS (SELECT remember(id) AS r, pg_notify('c', 'x') FROM n WHERE id > 298) DELETE FROM n USING done WHERE id = r;
 INSERT INTO log SELECT children(id) FROM n WHERE id BETWEEN 148 AND 150; UPDATE log SET id = children(id) WHERE id > 200;
+UPDATE log SET id = (SELECT * FROM children(1)) WHERE id = 1;
 DELETE FROM n WHERE children(id) = 0 AND id > 200; TABLE log ORDER BY 1;
 SELECT setval('s', (SELECT max(id) FROM n)); SELECT nextval('s'); SELECT pg_try_advisory_xact_lock(id) FROM n WHERE id < 3;
 --- handlers undo their blocks

@@ -53,7 +53,7 @@ ALTER TABLE t ADD CONSTRAINT positive CHECK (n > 0) NOT VALID; ALTER TABLE t ADD
 SELECT conname, convalidated, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 't'::regclass ORDER BY 1;
 INSERT INTO t VALUES (3, 1, 0); INSERT INTO t VALUES (3, 8, 1); UPDATE t SET p = 1 WHERE id = 2;
 ALTER TABLE t VALIDATE CONSTRAINT positive; ALTER TABLE t VALIDATE CONSTRAINT linked;
-ALTER TABLE t ADD stamp text DEFAULT md5('x' || current_schema); TABLE t ORDER BY id;
+ALTER TABLE t ADD stamp text DEFAULT md5('x' || current_schema()); TABLE t ORDER BY id;
 UPDATE t SET n = 2 WHERE id = 2; ALTER TABLE t VALIDATE CONSTRAINT positive; UPDATE t SET n = 0;
 BEGIN; INSERT INTO parent VALUES (9); ALTER TABLE t VALIDATE CONSTRAINT linked; COMMIT;
 SELECT conname, convalidated FROM pg_constraint WHERE conrelid = 't'::regclass ORDER BY 1;
@@ -84,3 +84,4 @@ UPDATE small SET id = 4; TABLE small; TABLE wide;
 ALTER TABLE small ALTER id TYPE bigint, ALTER big TYPE bigint; ALTER TABLE wide ALTER small TYPE int; INSERT INTO wide VALUES (5); DELETE FROM big;
 CREATE TABLE code (c char(4) PRIMARY KEY); CREATE TABLE used (c char(4) REFERENCES code); INSERT INTO code VALUES ('ab'); INSERT INTO used VALUES ('ab');
 ALTER TABLE used ALTER c TYPE varchar(9); ALTER TABLE code ALTER c TYPE varchar(9); DELETE FROM code; INSERT INTO used VALUES ('ab'); TABLE used;
+DROP TABLE small CASCADE;

@@ -63,7 +63,7 @@ def load_capture(name: str, cache: Path = DEFAULT_CACHE, *, refresh: bool = Fals
     if refresh or not file.exists():
         print(f"Installing {name} and recording its statements.", file=sys.stderr)
         with tempfile.TemporaryDirectory() as directory, temporary_mysql() as server:
-            _install(APPLICATIONS[name], Path(directory))
+            install_application(APPLICATIONS[name], Path(directory))
             server.query(f"CREATE DATABASE {name}")
             write_capture(file, _record(name, Path(directory), server.port))
     return read_capture(file)
@@ -92,7 +92,7 @@ def read_capture(file: Path) -> Capture:
     return Capture(stored["database"], installation, rounds)
 
 
-def _install(application: Application, directory: Path) -> None:
+def install_application(application: Application, directory: Path) -> None:
     uv = Path(sys.executable).with_name("uv")
     if not uv.exists():
         run_prepare('"$2" -m pip install -q -c "$1/conf/constraints.txt" uv', Path(sys.executable))
@@ -112,11 +112,15 @@ def _install(application: Application, directory: Path) -> None:
         _run(directory, "env", "DEBIAN_FRONTEND=noninteractive", *command)
 
 
+def run_workload(application: Application, directory: Path, port: int, *arguments: str) -> None:
+    script = WORKLOADS / application.script
+    _run(directory, directory / ".venv/bin/python", script, str(port), str(application.round_count), *arguments)
+
+
 def _record(name: str, directory: Path, server_port: int) -> Capture:
     application = APPLICATIONS[name]
     with run_recorder(server_port) as recorder:
-        arguments = (str(recorder.port), str(application.round_count))
-        _run(directory, directory / ".venv/bin/python", WORKLOADS / application.script, *arguments)
+        run_workload(application, directory, recorder.port)
     installation, *rounds, _shutdown = recorder.rounds
     return Capture(name, installation, rounds)
 

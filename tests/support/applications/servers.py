@@ -76,10 +76,18 @@ class MySqlTarget:
         self.query("FLUSH TABLES")
 
 
+class PostgresqlTarget:
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+
+    def list_pids(self) -> set[int]:
+        return _list_process_tree(self._pid)
+
+
 Target = ClusterTarget | MySqlTarget
 
 
-def read_total_cpu_s(target: Target) -> float:
+def read_total_cpu_s(target: Target | PostgresqlTarget) -> float:
     """Return the CPU time of a server's processes, including that of their children that have exited."""
     total_s = 0.0
     for pid in target.list_pids():

@@ -1,0 +1,21 @@
+"""Run the scripts in `scripts/` on the endpoint and on PostgreSQL. A line that begins with --- names a new case."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.support.postgresql_scripts import assert_same_results
+from tests.support.postgresql_tools import dump
+
+CASES = dict(
+    case.split("\n", 1)
+    for path in sorted(Path(__file__).with_name("scripts").glob("*.sql"))
+    for case in re.split(r"(?m)^--- ", path.read_text())[1:]
+)
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_script_matches_postgresql(pg, oracle, name):
+    assert_same_results(pg, oracle, CASES[name])
+    assert dump(pg, "--schema-only").splitlines() == dump(oracle, "--schema-only").splitlines()
