@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -12,6 +12,7 @@ from typing import NamedTuple, Protocol, TypedDict, Unpack, runtime_checkable
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.schema_draft import SchemaDraft
+from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import Field
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
@@ -129,6 +130,34 @@ class Mirrors(Protocol):
         """
 
 
+@dataclass
+class Batch:
+    """A volatile function expects to see the earlier rows of the write that calls it, which a batch can't show."""
+
+    table: Table
+    is_table_used: bool = False
+
+    def note_accesses(self, sources: Iterable[object]) -> None:
+        self.is_table_used |= any(isinstance(one, Table) and one.id == self.table.id for one in sources)
+
+    def check(self, row_count: int) -> None:
+        if self.is_table_used and row_count > 1:
+            feature = "a volatile function that uses the target, in a write with a query, a join or a subquery,"
+            raise unsupported(feature, "Declare the function STABLE, make it a default, or write one row at a time.")
+
+
+@dataclass
+class Postponed:
+    """The `work` follows the outermost statement. A statement trigger fires once, however many parts share its event.
+
+    Attributes:
+        statement_triggers: the changed rows of each part, by the table's id, the trigger's name and its event.
+    """
+
+    work: list[Callable[[], Awaitable[None]]] = field(default_factory=list)
+    statement_triggers: dict[tuple[int, str, str], list[list[tuple[Row, Row]]]] = field(default_factory=dict)
+
+
 @dataclass(slots=True)
 class WriteContext:
     """The enclosing statements ask this of a write. The statements of a function begin with an empty context.
@@ -140,23 +169,31 @@ class WriteContext:
         busy_tables: a running statement is writing these tables, so their definitions must stay.
         is_in_query: a query is calling a function, perhaps not once for each row, so that function must not write.
         is_refresh: the write may change a materialized view.
+        row_limits: the function that runs a query with this text reads only so many rows, at most two.
+        batch: a write is computing all its rows before it stores the first.
     """
 
     transition_tables: Mapping[str, tuple[str, str]] = field(default_factory=dict)
-    postponed: list[Callable[[], Awaitable[None]]] | None = None
+    postponed: Postponed | None = None
     changes: Mapping[int, list[tuple[Row, Row]]] = field(default_factory=dict)
     busy_tables: tuple[Table, ...] = ()
     is_in_query: bool = False
     is_refresh: bool = False
+    row_limits: Mapping[str, int] = field(default_factory=dict)
+    batch: Batch | None = None
+    trigger_depth: int = 0
 
 
 class _Changes(TypedDict, total=False):
     transition_tables: Mapping[str, tuple[str, str]]
-    postponed: list[Callable[[], Awaitable[None]]] | None
+    postponed: Postponed | None
     changes: Mapping[int, list[tuple[Row, Row]]]
     busy_tables: tuple[Table, ...]
     is_in_query: bool
     is_refresh: bool
+    row_limits: Mapping[str, int]
+    batch: Batch | None
+    trigger_depth: int
 
 
 @contextmanager

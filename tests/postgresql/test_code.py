@@ -156,3 +156,21 @@ def test_client_gets_only_the_messages_of_its_level(pg, level, expected):
     pg.execute(f"SET client_min_messages = {level}; BEGIN; SELECT talk()")
     assert pg.execute("SELECT current_setting('client_min_messages')").fetchall() == [(level,)]
     assert received == expected
+
+
+def test_a_batch_refuses_a_function_that_expects_its_earlier_rows(pg):
+    pg.execute("""CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2);
+        CREATE FUNCTION following() RETURNS int LANGUAGE sql AS 'SELECT max(n) + 1 FROM t'""")
+    for sql in ("INSERT INTO t SELECT following() FROM t", "UPDATE t SET n = following() WHERE n IN (TABLE t)"):
+        assert run_statement(pg, sql) == "0A000", sql
+    assert pg.execute("SELECT sum(n) FROM t").fetchall() == [(3,)]
+
+
+def test_code_has_its_own_lock_timeout_and_no_setting_of_another_session(endpoint, database, pg):
+    pg.execute("""CREATE TABLE t (n int PRIMARY KEY); INSERT INTO t VALUES (1);
+        CREATE FUNCTION read_user() RETURNS text LANGUAGE sql AS $$ SELECT current_setting('app.id', true) FROM t $$""")
+    with endpoint.connect(database) as other, other.transaction():
+        other.execute("SET app.id = '1'; SELECT FROM t FOR UPDATE")
+        assert other.execute("SELECT read_user()").fetchall() == [("1",)]
+        assert run_statement(pg, "DO $$ BEGIN SET LOCAL lock_timeout = 100; DELETE FROM t; END $$") == "55P03"
+    assert pg.execute("SELECT read_user()").fetchall() == [(None,)]

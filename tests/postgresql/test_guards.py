@@ -156,3 +156,28 @@ def test_serializable_transactions_commit_beside_unrelated_ones(endpoint, databa
         pg.execute("INSERT INTO a VALUES (1)")
         one.execute("COMMIT")
     assert pg.execute("TABLE b ORDER BY n").fetchall() == [(0,), (5,)]
+
+
+def test_changes_need_the_privileges_for_what_they_read(endpoint, database, pg, mysql, user):
+    pg.execute("CREATE TABLE t (v text UNIQUE, secret text); INSERT INTO t VALUES ('a', 'b')")
+    mysql.query(f"GRANT CREATE, REFERENCES, SELECT ON {database}.* TO {user}")
+    with psycopg.connect(endpoint.dsn(database, user, "password"), autocommit=True) as limited:
+        limited.execute("CREATE TABLE child (v text REFERENCES t (v))")
+        mysql.query(f"GRANT ALTER ON {database}.t TO {user}")
+        assert run_statement(limited, "ALTER TABLE t ALTER secret TYPE text USING 'overwritten'") == "42501"
+    assert pg.execute("TABLE t").fetchall() == [("a", "b")]
+
+
+def test_revoke_takes_the_grant_option_too(endpoint, database, pg, user):
+    pg.execute(f"CREATE TABLE t (n int); GRANT SELECT ON t TO {user} WITH GRANT OPTION")
+    pg.execute(f"REVOKE ALL ON t FROM {user}; GRANT SELECT ON t TO {user}")
+    with psycopg.connect(endpoint.dsn(database, user, "password"), autocommit=True) as limited:
+        assert run_statement(limited, "GRANT SELECT ON t TO admin") == "42501"
+
+
+def test_a_view_returns_with_its_table(pg, mysql):
+    pg.execute("CREATE TABLE t (n int); INSERT INTO t VALUES (1); CREATE VIEW v AS SELECT n FROM t")
+    mysql.query("RENAME TABLE t TO away")
+    assert run_statement(pg, "TABLE v") == "42P01"
+    mysql.query("RENAME TABLE away TO t")
+    assert pg.execute("TABLE v").fetchall() == [(1,)]

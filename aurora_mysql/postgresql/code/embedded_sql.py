@@ -19,6 +19,10 @@ _CLAUSES = frozenset(
         *("FOR", "RETURNING", "UNION", "INTERSECT", "EXCEPT"),
     )
 )
+_AFTER_RELATIONS = _CLAUSES.union(
+    ("JOIN", "INNER", "LEFT", "RIGHT", "FULL", "CROSS", "NATURAL", "ON", "USING", "TABLESAMPLE"),
+    ("INTO", "DEFAULT", "OVERRIDING", "TABLE", "WHEN"),
+)
 _NOT_RELATIONS = ("SELECT", "VALUES", "WITH", "TABLE", "LATERAL", "ONLY", "ROWS", "SET")
 #: These settings belong to the session's transaction, and not only to the mirror's.
 _SESSION_SETTINGS = frozenset(("CONSTRAINTS", "TRANSACTION", "ROLE", "AUTHORIZATION", "CHARACTERISTICS", "ALL"))
@@ -71,10 +75,11 @@ class _Outline:
     def _is_name(self, at: int) -> bool:
         return at < len(self.tokens) and self.tokens[at].kind in ("word", "quoted", "parameter")
 
-    def _add_alias(self, at: int) -> None:
+    def _add_alias(self, at: int, own_name: str = "") -> None:
+        """Note the name under which a query knows the item that ends before `at`."""
+        has_alias = self._is_name(at) and self._get_keyword(at) not in _AFTER_RELATIONS
         at += self._get_keyword(at) == "AS"
-        if self._is_name(at):
-            self.aliases.add(self.tokens[at].name)
+        self.aliases.add(self.tokens[at].name if has_alias and self._is_name(at) else own_name)
 
     def list_names(self) -> Iterator[_Name]:
         # An expression is the select list of a query, and may even have a FROM clause.
@@ -112,8 +117,7 @@ class _Outline:
         name = self.tokens[end - 1].name
         is_relation = expects_relation and word not in _NOT_RELATIONS and following != "("
         if is_relation:
-            self.aliases.add(name)
-            self._add_alias(end)
+            self._add_alias(end, name)
         is_item = level.clause in ("SELECT", "RETURNING") and previous in ("SELECT", "DISTINCT", "RETURNING", ",")
         if level.clause == "WITH" and previous in ("WITH", "RECURSIVE", ","):
             level.new_query = name

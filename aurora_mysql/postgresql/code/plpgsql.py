@@ -22,6 +22,12 @@ from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, to
 
 _LIST_ENDS = ("END", "ELSE", "ELSIF", "ELSEIF", "WHEN", "EXCEPTION")
 _WITHOUT_SQL = ("NULL", "GET", "FETCH", "MOVE", "CLOSE", "CALL")
+_NEW_OBJECTS = ("EXTENSION", "FUNCTION", "AGGREGATE", "TYPE", "DOMAIN")
+#: The types whose assignment casts differ from reading a value's text, with the cast that comes first.
+_ASSIGNMENT_CASTS = {
+    **dict.fromkeys(("smallint", "int", "integer", "bigint", "int2", "int4", "int8"), "pg_catalog.int8"),
+    **dict.fromkeys(("text", "varchar", "char", "character"), "pg_catalog.text"),
+}
 _RAISE_LEVELS = ("DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION")
 #: Unlike PERFORM, this changes neither FOUND nor ROW_COUNT.
 _ENTER_BLOCK = " IF pg_catalog.mirror_enter_block() THEN END IF;"
@@ -49,9 +55,10 @@ def rewrite_block(
         return source
 
 
-def write_setting_call(name: str) -> str:
-    """Return the call that makes a custom setting known, so that nested statements get its value."""
-    return f"pg_catalog.mirror_add_setting({quote_literal(name)})"
+def write_setting_call(name: str, statement: Sequence[Token] = ()) -> str:
+    """Return the call that makes a custom setting known, so that the code's other connections get its value."""
+    is_local = not statement or statement[1].keyword == "LOCAL"
+    return f"pg_catalog.mirror_add_setting({quote_literal(name)}, {is_local})"
 
 
 class _Rewriter:
@@ -66,6 +73,8 @@ class _Rewriter:
         self._cursors: dict[str, _Cursor] = {}
         #: An earlier statement may have changed the schema, which the mirror that runs the code then lacks.
         self._may_be_stale = False
+        #: An earlier statement has created a function or a type, so that any call or cast may need the session.
+        self._has_new_objects = False
         #: The declarations and statements of a block that must surround the current statement.
         self._declarations: list[str] = []
         self._preparations: list[str] = []
@@ -129,22 +138,36 @@ class _Rewriter:
 
     # -- embedded SQL -------------------------------------------------------------------------------------------
 
-    def _write_request(self, use: Use, sql: str, names: Names) -> str:
+    def _uses_session(self, tokens: Sequence[Token]) -> bool:
+        return self._may_use_new_objects(tokens) or uses_session(tokens, self._session_names)
+
+    def _may_use_new_objects(self, tokens: Sequence[Token]) -> bool:
+        return self._has_new_objects and any(token.text in ("(", ":") for token in tokens)
+
+    def _write_request(self, use: Use, sql: str, names: Names, max_rows: int = 0) -> str:
         text, values = mark_variables(sql, list(tokenize(sql)), names)
-        return write_request(self._options._replace(use=use), quote_literal(text), values)
+        return write_request(self._options._replace(use=use, max_rows=max_rows), quote_literal(text), values)
 
     def _write_text(self, expression: Sequence[Token], names: Names) -> str:
         """Return an expression whose value may become its text."""
         text = self._get_text(expression)
-        return (
-            self._write_request("value", f"SELECT {text}", names)
-            if uses_session(expression, self._session_names)
-            else text
-        )
+        return self._write_request("value", f"SELECT {text}", names) if self._uses_session(expression) else text
 
     def _rewrite_text(self, expression: Sequence[Token], names: Names, cast: str = "") -> None:
-        if uses_session(expression, self._session_names):
+        if self._uses_session(expression):
             self._replace(expression, f" {self._write_text(expression, names)}{cast} ")
+
+    def _rewrite_assigned(self, expression: Sequence[Token], names: Names, declared: Sequence[Token]) -> None:
+        """Rewrite the value for a variable, where no statement can precede it. `declared` begins with the type."""
+        head = split_tokens(declared, "=")[0]
+        is_plain = not any(token.keyword in ("[", "ARRAY", "%", ".") for token in head)
+        type_name = _ASSIGNMENT_CASTS.get(head[0].name) if is_plain else None
+        if type_name is None or not self._uses_session(expression):
+            self._rewrite_text(expression, names)
+            return
+        select = "SELECT " if len(split_tokens(expression, "FROM")) > 1 else ""
+        sql = f"SELECT ({select}{self._get_text(expression)})::{type_name}"
+        self._replace(expression, f" {self._write_request('value', sql, names)} ")
 
     def _read_condition(self, names: Names, *ends: str) -> None:
         self._rewrite_text(self._read_until(*ends), names, "::pg_catalog.bool")
@@ -152,7 +175,7 @@ class _Rewriter:
     def _write_value(self, expression: Sequence[Token], names: Names) -> str:
         """Return an expression with the same type. If it uses tables, its value is fetched before the statement."""
         text = self._get_text(expression)
-        if not uses_session(expression, self._session_names):
+        if not self._uses_session(expression):
             return text
         name = f"mirror_{expression[0].start}"
         self._declarations.append(f"{name} record;")
@@ -160,14 +183,14 @@ class _Rewriter:
         return f"{name}.value"
 
     def _rewrite_value(self, expression: Sequence[Token], names: Names) -> None:
-        if uses_session(expression, self._session_names):
+        if self._uses_session(expression):
             self._replace(expression, f" {self._write_value(expression, names)} ")
 
     def _rewrite_query(self, tokens: Sequence[Token], names: Names) -> None:
         """Rewrite the source of the rows of FOR, OPEN or RETURN QUERY."""
         if tokens[0].keyword == "EXECUTE":
             self._rewrite_execute(tokens, "all", names)
-        elif needs_session(tokens, self._session_names):
+        elif needs_session(tokens, self._session_names) or self._may_use_new_objects(tokens):
             self._replace(tokens, f" EXECUTE {self._write_request('all', self._get_text(tokens), names)} ")
 
     def _rewrite_execute(self, tokens: Sequence[Token], use: Use, names: Names) -> None:
@@ -177,7 +200,7 @@ class _Rewriter:
         arguments = split_tokens(using[0], ",") if using else []
         values = [self._write_value(argument, names) for argument in arguments]
         # The code evaluates the arguments a second time if it keeps its USING clause.
-        may_stay = not any(token.text == "(" for argument in arguments for token in argument)
+        may_stay = not (self._has_new_objects or any(token.text == "(" for one in arguments for token in one))
         options = self._options._replace(use="first" if target else use, is_dynamic=True, may_stay=may_stay)
         request = write_request(options, f"({self._write_text(text, names)})::pg_catalog.text", values)
         clause = f" USING {', '.join(values)}" if values and may_stay else ""
@@ -195,14 +218,16 @@ class _Rewriter:
             sql = f"SELECT{sql[len(keyword) :]}"
             is_needed = self._may_be_stale or uses_session(rest[1:], self._session_names)
         else:
-            is_needed = needs_session(rest, self._session_names)
+            is_needed = needs_session(rest, self._session_names) or (sets_found and self._may_use_new_objects(rest))
+        self._has_new_objects |= keyword == "CREATE" and any(token.keyword in _NEW_OBJECTS for token in tokens[:4])
         self._may_be_stale |= keyword in ("CREATE", "ALTER", "DROP")
         if not is_needed:
             if keyword == "SET" and (name := find_custom_setting(tokens)):
-                self._preparations.append(f"IF {write_setting_call(name)} THEN END IF;")
+                self._preparations.append(f"IF {write_setting_call(name, tokens)} THEN END IF;")
             return
         use: Use = "first" if target else "discard" if keyword == "PERFORM" else "none"
-        statement = f"EXECUTE {self._write_request(use, sql, names)} {self._get_text(target)}"
+        max_rows = 0 if not target else 2 if target[1].keyword == "STRICT" else 1
+        statement = f"EXECUTE {self._write_request(use, sql, names, max_rows)} {self._get_text(target)}"
         if sets_found:
             self._declarations.append("mirror_count pg_catalog.int8;")
         self._replace(tokens, f"{statement}; {_SET_FOUND}" if sets_found else statement)
@@ -243,7 +268,7 @@ class _Rewriter:
         if "CURSOR" in words[:3]:
             self._read_cursor(name, declaration)
         elif start := next((at + 1 for at, word in enumerate(words) if word in ("=", "DEFAULT")), 0):
-            self._rewrite_text(declaration[start:], names)
+            self._rewrite_assigned(declaration[start:], names, declaration[words[0] == "CONSTANT" :])
         return names.add(name.name)
 
     def _read_cursor(self, name: Token, declaration: Sequence[Token]) -> None:
@@ -284,7 +309,11 @@ class _Rewriter:
     def _read_statement(self, names: Names) -> None:
         """Read a statement, at least up to its last embedded SQL."""
         if self._is_assignment():
-            self._read_until("=")
+            self._read_until("=", "[")
+            while self._accept("["):
+                self._rewrite_value(self._read_until("]"), names)
+                self._take()
+                self._read_until("=", "[")
             self._take()
             self._rewrite_value(self._read_until(";"), names)
             return
@@ -354,7 +383,7 @@ class _Rewriter:
         source = self._read_until("LOOP")
         if len(bounds := split_tokens(source, "..")) > 1:
             for expression in (bounds[0], *split_tokens(bounds[1], "BY")):
-                self._rewrite_text(expression, names)
+                self._rewrite_assigned(expression, names, list(tokenize("int ")))
         elif cursor := self._cursors.get(source[0].name):
             self._replace(source, f" {self._write_cursor_query(cursor, source, names)} ")
             self._declarations.append(f"{variable.text} record;")

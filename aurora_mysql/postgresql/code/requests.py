@@ -30,6 +30,7 @@ class Options(NamedTuple):
         may_stay: the code can run the text by itself, if that needs no session.
         result_types: the types for the use "cast".
         definer_function: if set, the session ignores the text, and calls the function of this identity as its definer.
+        max_rows: unless it is 0, a query ends after this many rows, so that its functions aren't called for the others.
     """
 
     use: Use = "none"
@@ -39,6 +40,7 @@ class Options(NamedTuple):
     may_stay: bool = False
     result_types: Sequence[str] = ()
     definer_function: str = ""
+    max_rows: int = 0
 
 
 def mark_variable(number: int, text: str) -> str:

@@ -22,6 +22,7 @@ TRIGGER_PARAMETERS = {
 _MODES = ("IN", "OUT", "INOUT", "VARIADIC")
 #: PostgreSQL quotes these words if they are names, and not the beginning of a type.
 _TYPE_WORDS = ("character", "bit", "time", "timestamp", "interval")
+_UNLIMITED_TYPES = {"character": "pg_catalog.bpchar", "bit": 'pg_catalog."bit"'}
 _UNTYPED_RESULT = "a function in SQL that returns a polymorphic type or an untyped record from tables"
 _SESSION_USER = "coalesce(nullif(pg_catalog.current_setting('endpoint.session_user', true), '')::name, session_user)"
 _MAX_CACHED_ROUTINES = 256
@@ -103,7 +104,7 @@ def read_routine(definition: str) -> Routine:
         qualified_name=definition[tokens[4].start : tokens[opening].start],
         name=tokens[opening - 1].name,
         parameters=parameters,
-        result=result,
+        result=_name_without_length(result),
         is_set=is_set,
         is_procedure=tokens[3].text == "PROCEDURE",
         language=language.name,
@@ -136,8 +137,18 @@ def _read_parameters(definition: str, tokens: Sequence[Token], usual_mode: str) 
         is_named = bool(rest) and rest[0].kind != "symbol" and first.text not in _TYPE_WORDS
         is_named = is_named and rest[0].text != "precision"
         type_name = definition[(rest[0] if is_named else first).start : (rest or [first])[-1].end]
-        parameters.append(Parameter(item[0].text if has_mode else usual_mode, first if is_named else None, type_name))
+        parameters.append(
+            Parameter(
+                item[0].text if has_mode else usual_mode, first if is_named else None, _name_without_length(type_name)
+            )
+        )
     return parameters
+
+
+def _name_without_length(type_name: str) -> str:
+    """Return a name for the type of a parameter or a result that a cast doesn't take for one of length 1."""
+    base, bracket, rest = type_name.partition("[")
+    return _UNLIMITED_TYPES.get(base, base) + bracket + rest
 
 
 def show_original_bodies(sql: str) -> str:
@@ -225,7 +236,7 @@ def _rewrite_sql(routine: Routine, names: Names, options: Options, session_names
             parts += [source[copied : tokens[0].start], replacement]
             copied = tokens[-1].end
         elif tokens[0].keyword == "SET" and (name := find_custom_setting(tokens)):
-            parts += [source[copied : tokens[0].start], f"SELECT {write_setting_call(name)}; "]
+            parts += [source[copied : tokens[0].start], f"SELECT {write_setting_call(name, tokens)}; "]
             copied = tokens[0].start
     return "".join([*parts, source[copied:]])
 
@@ -238,7 +249,8 @@ def _write_sql_statement(routine: Routine, options: Options, original: str, name
     if any(name == "record" or name.startswith("any") for name in types):
         # PostgreSQL checks the result of the last statement before it runs the first, so the original must stay.
         return f"SELECT pg_catalog.mirror_call('refuse', '{_UNTYPED_RESULT}'); {original}"
-    request = write_request(options._replace(use="cast", result_types=types), quote_literal(text), values)
+    options = options._replace(use="cast", result_types=types, max_rows=0 if routine.is_set else 1)
+    request = write_request(options, quote_literal(text), values)
     columns = ", ".join(f"c{at} {name}" for at, name in enumerate(types))
     return f"SELECT * FROM pg_catalog.mirror_query({request}) AS result ({columns})"
 

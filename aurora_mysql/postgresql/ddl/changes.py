@@ -45,6 +45,7 @@ from aurora_mysql.postgresql.mirror.schema import MirrorSchema, Relation
 from aurora_mysql.postgresql.rows.storage import describe_long_key, write_assignment_cast
 from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.write.defaults import may_call_code
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.statements.show.create_statements import column_line
@@ -58,6 +59,7 @@ class TableChange:
         forbidden_rows: DuckDB conditions that no row may meet, with their errors. MySQL would accept such rows.
         rewritten_rows: DuckDB conditions for the rows that MySQL can't convert or complete, so that the endpoint must.
         conversions: the expression for each column whose values change, by its name in PostgreSQL.
+        computed_defaults: the same for new columns. Their functions may read the table, so they run before it is empty.
     """
 
     def __init__(
@@ -84,6 +86,7 @@ class TableChange:
         self.forbidden_rows: list[tuple[str, PgError]] = []
         self.rewritten_rows: list[str] = []
         self.conversions: dict[str, str] = {}
+        self.computed_defaults: dict[str, str] = {}
         #: The columns whose values may not stay equal to what they were.
         self.inexact_columns: set[str] = set()
         self._annotations = self._annotate()
@@ -310,6 +313,8 @@ class TableChange:
         if new.is_generated or new.identity:
             return _declare(_set_identity(column, new), new, "")
         column, computed = convert_default(column, new)
+        if computed and may_call_code(self._schema, computed):
+            self.computed_defaults[new.name] = write_assignment_cast(computed, new.type_name, new.base_name)
         if (computed and column.default is None) or new.base_name not in (new.type_name, "enum"):
             self.rewritten_rows.append("true")
         elif not column.nullable and column.default is None:
@@ -409,7 +414,9 @@ class TableChange:
         if old is None and (generated := self._convert_expression(str(new.expression), new.base_name)):
             return replace(column, generated=generated, generated_stored=True)
         if column.generated is not None and self._prefers_mysql:
-            return column
+            # A label of an enum may have a new name.
+            before, after = (self._convert_expression(str(one.expression), new.base_name) for one in (old or new, new))
+            return replace(column, generated=after) if before and after and before != after else column
         if old is None or new.name in self.conversions:
             self.rewritten_rows.append("true")
         declared = replace(column.postgresql or PostgresqlColumn(), generated=str(new.expression))

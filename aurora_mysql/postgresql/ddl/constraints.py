@@ -84,14 +84,16 @@ class ConstraintChange:
     def _change_check(self, old: PgConstraint, new: PgConstraint | None, *, prefers_mysql: bool) -> None:
         table = self._table
         name = next(one.name for one in table.checks if names.name_constraint(table, one.name) == old.name)
+        before, after = (self._convert(str(one.condition), "boolean") for one in (old, new or old))
+        is_relabelled = bool(before and after) and before != after
         # After a change of type, MySQL's text may have another meaning.
-        stays = (
-            new is not None and prefers_mysql and (new.oid == old.oid or self._convert(str(new.condition), "boolean"))
-        )
+        stays = new is not None and prefers_mysql and (new.oid == old.oid or after) and not is_relabelled
         self._rename(name, new if stays else None)
         if not stays:
             self.drops.append(f"DROP CHECK {backtick(name)}")
-        if new is not None and not stays:
+        if new is not None and is_relabelled:
+            self._add_check(new)
+        elif new is not None and not stays:
             self._add_rule(new, needs_check=new.oid != old.oid)
 
     def _add_check(self, new: PgConstraint) -> None:

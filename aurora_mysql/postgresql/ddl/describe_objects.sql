@@ -35,7 +35,7 @@ FROM (
         FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped) a (fields, has_collation)
     WHERE t.oid = ANY ($2)
     UNION ALL
-    SELECT tableoid, oid, 'CAST', mirror_name_cast(castsource, casttarget), 'public'::regnamespace,
+    SELECT tableoid, oid, 'CAST', mirror_name_cast(castsource, casttarget), to_regnamespace('public'),
         mirror_name_cast(castsource, casttarget),
         ARRAY[concat_ws(' ', 'CREATE CAST', mirror_name_cast(castsource, casttarget),
             CASE castmethod WHEN 'i' THEN 'WITH INOUT' ELSE 'WITH FUNCTION ' || castfunc::regprocedure END,

@@ -11,6 +11,7 @@ from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.sql.access.privileges import INTERNAL_USER
 
 #: The errors for definitions that PostgreSQL allows: MySQL's limits on names, sizes, keys and expressions.
 _DEFINITION_LIMITS = frozenset(
@@ -69,6 +70,18 @@ def skip_key_checks(session: Session) -> Iterator[None]:
         yield
     finally:
         session.ctx.set_variables({"foreign_key_checks": before})
+
+
+@contextmanager
+def skip_privileges(session: Session) -> Iterator[None]:
+    """Run generated statements as the server, after the caller has checked what PostgreSQL would require."""
+    ctx = session.ctx
+    user = ctx.user
+    ctx.user = INTERNAL_USER
+    try:
+        yield
+    finally:
+        ctx.user = user
 
 
 async def run_mysql(session: Session, sql: str) -> None:

@@ -120,26 +120,36 @@ def write_outline(tokens: Sequence[Token]) -> str:
 
 
 def _check_actions(form: Form, head: str, actions: Sequence[Sequence[Token]], role: str) -> None:
-    added, altered = set(), set()
-    for action in actions:
+    texts = [form.sql[action[0].start : action[-1].end] for action in actions]
+    added = set()
+    #: The column of each action that changes something other than a type, by the action's position.
+    altered: dict[int, str] = {}
+    restarts = []
+    for at, action in enumerate(actions):
         outline = write_outline(action)
         if match := _ADD_COLUMN.match(outline):
             added.add(action[match[0].count(" ") - 1].name)
         elif (match := _ALTER_COLUMN.match(outline)) and _COLUMN_ACTION.match(outline, match.end()):
             column, *rest = action[match[0].count(" ") - 1 :]
-            altered.add(column.name)
+            if not outline.startswith(("TYPE ", "SET DATA "), match.end()):
+                altered[at] = column.name
+            if len(split_tokens(rest, "RESTART")) > 1:
+                restarts.append(at)
             _check_column_action(form, column.name, rest)
         elif outline.startswith("OWNER TO "):
             _check_owner(action[2], role)
         elif not _TABLE_ACTION.match(outline):
-            raise unsupported(f"ALTER TABLE ... {form.sql[action[0].start : action[-1].end]}")
+            raise unsupported(f"ALTER TABLE ... {texts[at]}")
+    form.restarts_sequence |= bool(restarts)
     # The existing rows would need a default that the catalog no longer shows, and a restart has one counter.
-    if added & altered or (form.restarts_sequence and len(actions) > 1):
-        form.parts = [f"{head} {form.sql[action[0].start : action[-1].end]}" for action in actions]
+    # PostgreSQL also runs these actions after it has dropped, converted and added columns.
+    later = [at for at, name in altered.items() if name in added or at in restarts]
+    if later and len(actions) > 1:
+        first = ", ".join(text for at, text in enumerate(texts) if at not in later)
+        form.parts = [f"{head} {text}" for text in (first, *(texts[at] for at in later)) if text]
 
 
 def _check_column_action(form: Form, column: str, action: Sequence[Token]) -> None:
-    form.restarts_sequence |= len(split_tokens(action, "RESTART")) > 1
     if write_outline(action[1:2]) == "DEFAULT ":
         form.default_columns.add(column)
     declaration, *using = split_tokens(action, "USING")

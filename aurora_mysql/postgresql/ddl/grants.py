@@ -164,12 +164,15 @@ class GrantPlan:
         items = ", ".join(
             name + _write_columns(relation, one.columns) for name, one in zip(names, self.privileges, strict=True)
         )
-        subject = f"{items} ON {backtick(source.database)}.{backtick(source.name)}"
+        table = f"{backtick(source.database)}.{backtick(source.name)}"
+        subject = f"{items} ON {table}"
         users = ", ".join(f"{quote_string(name)}@{quote_string(host)}" for name, host in accounts)
         if self.is_grant:
             await run_mysql(session, f"GRANT {subject} TO {users}{' WITH GRANT OPTION' * self.has_option}")
         else:
+            # MySQL has one option for the whole table, which would outlast the privileges that it came with.
             await run_mysql(session, f"REVOKE IF EXISTS {subject} FROM {users}")
+            await run_mysql(session, f"REVOKE IF EXISTS GRANT OPTION ON {table} FROM {users}")
 
 
 def _has_grant_option(session: Session, relation: Relation) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
@@ -50,7 +51,11 @@ class RefreshPlan:
         if table.postgresql.is_populated != self.has_data:
             await _set_populated(session, table, is_populated=self.has_data)
         if self.has_data:
-            await fill_view(session, relation.qualified_name, table.postgresql.query)
+            # The stored query doesn't qualify PostgreSQL's own functions, which the session's search_path could hide.
+            path = session.settings["search_path"]
+            scope = session.mirrors.enter_code({"search_path": f"pg_catalog, {path}"})
+            async with scope if "pg_catalog" in path else nullcontext():
+                await fill_view(session, relation.qualified_name, table.postgresql.query)
         return Outcome(_TAG)
 
     def _check_concurrent(self, table: Table) -> None:

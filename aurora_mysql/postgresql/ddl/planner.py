@@ -16,7 +16,13 @@ from aurora_mysql.errors import ER, StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.changes import TableChange
 from aurora_mysql.postgresql.ddl.columns import may_contain
 from aurora_mysql.postgresql.ddl.databases import CreateDatabase, DropDatabase
-from aurora_mysql.postgresql.ddl.execution import DefinitionLimitError, refuse_upper_case, run_mysql, skip_key_checks
+from aurora_mysql.postgresql.ddl.execution import (
+    DefinitionLimitError,
+    refuse_upper_case,
+    run_mysql,
+    skip_key_checks,
+    skip_privileges,
+)
 from aurora_mysql.postgresql.ddl.formats import require_formats
 from aurora_mysql.postgresql.ddl.forms import Form, check_form
 from aurora_mysql.postgresql.ddl.hidden_dependents import (
@@ -203,6 +209,9 @@ class _Application:
         # Nothing may be locked or changed before all privileges are known to be there.
         steps = [(change, *self._choose_statements(change)) for change in self._changes]
         needs = [(privilege, ctx.database, change.table.name) for change, privilege, _ in steps]
+        if self._form.conversions:
+            converted = [one.table.name for one in self._changes if one.inexact_columns]
+            needs += [(privilege, ctx.database, name) for name in converted for privilege in ("SELECT", "UPDATE")]
         needs += [("DROP", ctx.database, table.name) for table in self._dropped]
         needs += [(privilege, ctx.database, table) for privilege, table in self._objects.list_privileges()]
         if self._trial.response.tag == "DROP FUNCTION":
@@ -221,7 +230,8 @@ class _Application:
                         CatalogDelta(tables={(ctx.database, change.table.name): change.amend(change.table)})
                     )
                 for sql in filter(None, statements):
-                    await self._run_amended(sql, change)
+                    with skip_privileges(session) if privilege == "REFERENCES" else nullcontext():
+                        await self._run_amended(sql, change)
             for is_temporary in (True, False):  # the binary log has only the second statement
                 names = [backtick(one.name) for one in self._dropped if is_temporary_name(one.name) == is_temporary]
                 if names:
@@ -274,6 +284,8 @@ class _Application:
             trial.response.tag == "DROP FUNCTION" and change.changes_only_triggers
         ):
             return "TRIGGER", [""]
+        if self._is_only_referenced(change):
+            return "REFERENCES", [change.write_statement()]
         # MySQL lets an account change indexes with either ALTER or INDEX.
         may_alter = "ALTER" in Visibility(self._engine.catalog, self._ctx).privileges_on(table.database, table.name)
         if trial.response.tag in ("CREATE INDEX", "DROP INDEX") and not may_alter:
@@ -283,6 +295,16 @@ class _Application:
             if keeps_constraints and (statements := change.write_index_statements()):
                 return "INDEX", statements
         return "ALTER", [change.write_statement()]
+
+    def _is_only_referenced(self, change: TableChange) -> bool:
+        """Return True if a table changes only because another table's new foreign key needs the values of its key."""
+        old = self._trial.before[change.relation.oid]
+        new = self._trial.after[change.relation.oid]
+        indexes = [replace(one, is_referenced=False) for one in (*old.indexes, *new.indexes)]
+        is_same = (
+            indexes[: len(old.indexes)] == indexes[len(old.indexes) :] and replace(new, indexes=old.indexes) == old
+        )
+        return is_same and new.name != self._form.table_name and self._gains_reference(new)
 
     async def _prepare_draft(self, draft: SchemaDraft) -> None:
         """Have the tables that the change reads or redefines store the transaction's rows."""

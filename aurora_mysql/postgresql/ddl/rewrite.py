@@ -51,6 +51,7 @@ async def take_rows(session: Session, change: TableChange) -> SavedRows:
     async with engine.schema.with_table_exclusive(ctx, [table]):
         await draft.keep_lock(name_metadata_lock(table.id))
     conversions = {name: sql for name, sql in change.conversions.items() if name in change.kept_columns}
+    conversions |= change.computed_defaults
     scope, nodes = await analyse_expressions(session, change.relation.qualified_name, list(conversions.values()))
     expressions = Expressions(scope, nodes)
     collector = RowCollector(engine)
@@ -70,7 +71,7 @@ async def take_rows(session: Session, change: TableChange) -> SavedRows:
     with skip_key_checks(session):
         await truncate_tables(session, [table], keep_counter)
     names = set(change.kept_columns).difference(conversions)
-    kept = [codec for codec in scope.codecs.values() if codec.attribute.name in names and not codec.is_generated]
+    kept = [codec for codec in scope.codecs.values() if codec.attribute.name in names]
     return SavedRows(
         change.relation.qualified_name, kept, list(conversions), len(table.columns), await collector.finish()
     )

@@ -45,4 +45,10 @@ BEGIN
     END LOOP;
 END $$;
 
+ALTER FUNCTION pg_trigger_depth RENAME TO mirror_pg_trigger_depth;
+CREATE FUNCTION pg_trigger_depth() RETURNS int STABLE LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN pg_catalog.mirror_call('pg_trigger_depth');
+END $$;
+
 CREATE TABLE mirror_callbacks AS SELECT oid FROM pg_proc WHERE prosrc ~ 'mirror_call\(' OR proname = 'mirror_call';

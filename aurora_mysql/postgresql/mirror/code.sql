@@ -5,26 +5,40 @@ GRANT USAGE ON SCHEMA pg_triggers TO PUBLIC;
 
 -- PostgreSQL can't list the settings that users have invented, so their names are collected in another setting.
 ALTER FUNCTION set_config RENAME TO mirror_set_config;
-CREATE FUNCTION mirror_add_setting(name text) RETURNS bool LANGUAGE plpgsql AS $$
-DECLARE known text[] := pg_catalog.string_to_array(pg_catalog.current_setting('endpoint.settings', true), ',');
+CREATE FUNCTION mirror_list_settings(list text) RETURNS text[] STABLE LANGUAGE sql
+RETURN coalesce(string_to_array(current_setting(list, true), ','), '{}');
+-- endpoint.lasting lists those that code has last set for the rest of the session.
+CREATE FUNCTION mirror_add_setting(name text, is_local bool) RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    known text[] := pg_catalog.mirror_list_settings('endpoint.settings');
+    lasting text[] := pg_catalog.array_remove(pg_catalog.mirror_list_settings('endpoint.lasting'), name);
 BEGIN
-    IF name LIKE '%.%' AND name NOT LIKE 'endpoint.%' AND NOT coalesce(name = ANY (known), false) THEN
+    IF name LIKE 'endpoint.%' THEN RETURN true; END IF;
+    IF name LIKE '%.%' AND name <> ALL (known) THEN
         PERFORM pg_catalog.mirror_set_config('endpoint.settings', pg_catalog.array_to_string(known || name, ','), false);
     END IF;
-    RETURN true;
+    lasting := CASE WHEN is_local THEN lasting ELSE lasting || name END;
+    RETURN pg_catalog.mirror_set_config('endpoint.lasting', pg_catalog.array_to_string(lasting, ','), true) IS NOT NULL;
 END $$;
 CREATE FUNCTION set_config(setting_name text, new_value text, is_local bool) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE result text := pg_catalog.mirror_set_config(setting_name, new_value, is_local);
 BEGIN
-    RETURN CASE WHEN pg_catalog.mirror_add_setting(pg_catalog.lower(setting_name)) THEN result END;
+    RETURN CASE WHEN pg_catalog.mirror_add_setting(pg_catalog.lower(setting_name), is_local) THEN result END;
+END $$;
+-- An extension's setting is empty on a connection that has reset it without loading the extension.
+CREATE FUNCTION mirror_clear_setting(name text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM pg_catalog.mirror_set_config(name, '', true);
+EXCEPTION WHEN invalid_parameter_value THEN
+    PERFORM pg_catalog.mirror_set_config(name, NULL, true);
 END $$;
 
 -- Returns the settings that a statement of the code inherits.
 CREATE FUNCTION mirror_export_settings() RETURNS text STABLE LANGUAGE plpgsql AS $$
 BEGIN
     RETURN pg_catalog.json_object_agg(name, pg_catalog.current_setting(name, true)) FROM pg_catalog.unnest(
-        '{search_path,TimeZone,DateStyle,IntervalStyle,check_function_bodies,client_min_messages,endpoint.settings}'
-        || pg_catalog.string_to_array(pg_catalog.current_setting('endpoint.settings', true), ',')) name;
+        '{search_path,TimeZone,DateStyle,IntervalStyle,check_function_bodies,client_min_messages,lock_timeout}'::text[]
+        || '{endpoint.settings,endpoint.lasting}' || pg_catalog.mirror_list_settings('endpoint.settings')) name;
 END $$;
 
 CREATE FUNCTION mirror_value(value anycompatible) RETURNS text STABLE LANGUAGE plpgsql AS $$
@@ -39,7 +53,7 @@ CREATE FUNCTION mirror_run(options text, sql text, variables text[]) RETURNS tex
 DECLARE reply jsonb := pg_catalog.mirror_call(VARIADIC ARRAY['run', options, sql, pg_catalog.mirror_export_settings()] || variables);
 BEGIN
     IF reply->1 <> '{}' THEN
-        PERFORM pg_catalog.mirror_set_config(key, value, true) FROM pg_catalog.jsonb_each_text(reply->1);
+        PERFORM pg_catalog.set_config(key, value->>0, NOT (value->1)::bool) FROM pg_catalog.jsonb_each(reply->1);
     END IF;
     RETURN reply->>0;
 END $$;

@@ -88,6 +88,8 @@ class MirrorConnection:
         self.runs_code = self.counts_table_uses = False
         #: The settings after the last request that may have run code.
         self.code_settings: dict[str, str | None] = {}
+        #: The names with a dot that this connection has ever set.
+        self.custom_settings: set[str] = set()
         #: Set while DuckDB waits for a request, so that the transaction can't run another statement.
         self.is_in_scan = False
         self.caller: Caller | None = None

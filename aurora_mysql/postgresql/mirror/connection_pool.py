@@ -18,11 +18,11 @@ class ConnectionPool:
         self._connect = connect
         self._idle: dict[MirrorConnection, asyncio.TimerHandle] = {}
 
-    async def take(self) -> MirrorConnection:
-        if not self._idle:
+    async def take(self, is_usable: Callable[[MirrorConnection], bool] | None = None) -> MirrorConnection:
+        connection = next(filter(is_usable, reversed(self._idle)), None)
+        if connection is None:
             return await self._connect()
-        connection, timer = self._idle.popitem()
-        timer.cancel()
+        self._idle.pop(connection).cancel()
         return connection
 
     def give_back(self, connection: MirrorConnection) -> None:

@@ -90,11 +90,11 @@ class Contents:
                 touched = changes.list_touched()
             self._doubtful |= touched
             self.descriptions.mark_altered(changes.alterations)
+            has_objects = any(kind != _RELATION for kind, _ in (*self._doubtful, *self._rejected))
             failed = await self._apply(connections, changes, wanted, objects)
             self._definitions = wanted
             self._objects = objects
             names = [name for kind, name in self._doubtful - failed if kind == _RELATION]
-            has_objects = any(kind != _RELATION for kind, _ in (*self._doubtful, *self._rejected))
             await self.descriptions.update(
                 connections.superuser, names, wanted, objects.values() if has_objects else None
             )

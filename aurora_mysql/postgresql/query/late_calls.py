@@ -36,6 +36,7 @@ class LateCalls:
         ]
         self._query = Query(statement, {**tree, "targetList": [*inputs, *({**key, "resjunk": True} for key in keys)]})
         self._evaluator = Evaluator(statement, nodes)
+        self._sql = statement.sql
 
     @classmethod
     def try_build(cls, statement: Statement, builtins: Builtins) -> Self | None:
@@ -73,18 +74,27 @@ class LateCalls:
         return own if node["subLinkType"] == SCALAR else self._builtins.get_type(own).array_oid or own
 
     async def encode(self, session: Session, params: Parameters, formats: Sequence[int]) -> AsyncIterator[RowBatch]:
+        max_rows = session.write_context.row_limits.get(self._sql, 0)
         collector = RowCollector(session.executor.engine)
         async with aclosing(await self._query.fetch(session, params)) as batches:
             async for batch in batches:
                 await collector.add([(*row, None) for row in batch])  # A row without values can't be spooled.
         async for rows in read_batches(await collector.finish()):
             texts = [[row[number - 1] for _, number in self._evaluator.inputs] for row in rows]
-            yield await self._evaluator.encode(session, params, texts, formats)
+            yield await self._evaluator.encode(session, params, texts[: max_rows or None], formats)
+            if max_rows:
+                return
 
 
 def may_use_tables(root: object, builtins: Builtins) -> bool:
     functions = (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
     return any(function is not None and function.may_use_tables for function in functions)
+
+
+def calls_volatile_code(root: object, builtins: Builtins) -> bool:
+    """Return True if an expression calls a function that may write, and that sees the rows of its own statement."""
+    functions = (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
+    return any(function is not None and function.may_use_tables and function.is_volatile for function in functions)
 
 
 def calls_effects(root: object, builtins: Builtins) -> bool:

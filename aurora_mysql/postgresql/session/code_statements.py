@@ -35,7 +35,7 @@ from aurora_mysql.postgresql.session.code_variables import (
 )
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.state import CommandSession
-from aurora_mysql.postgresql.statement import Outcome, Statement
+from aurora_mysql.postgresql.statement import Outcome, Statement, change_write_context
 from aurora_mysql.postgresql.tree import SELECT, get_type
 from aurora_mysql.postgresql.write.with_writes import add_transition_tables
 from aurora_mysql.sql.access.visibility import Visibility
@@ -132,7 +132,8 @@ async def _run_statement(
             raise PgError("42P02", f"there is no parameter ${len(params) + 1}")
         if options.is_read_only and not (entry.only_reads and statement.tree and not statement.tree["rowMarks"]):
             raise PgError("0A000", f"{statement.keyword} is not allowed in a non-volatile function")
-        outcome = await session.run_in_code(entry, params)
+        with change_write_context(session, row_limits={statement.sql: options.max_rows}):
+            outcome = await session.run_in_code(entry, params)
         return await _read_result(options, statement, outcome)
     except PgError as error:
         error.fields.pop("P", None)
@@ -175,6 +176,7 @@ async def _resolve(session: CommandSession, sql: str, type_names: tuple[str, ...
 async def _read_result(options: Options, statement: Statement, outcome: Outcome) -> _Result:
     rows: list[list[str | None]] = []
     row_count = size_bytes = 0
+    is_query = statement.tree is not None and statement.tree["commandType"] == SELECT
     async with open_batches(outcome) as batches:
         async for batch in batches:
             row_count += batch.row_count
@@ -184,7 +186,8 @@ async def _read_result(options: Options, statement: Statement, outcome: Outcome)
                     message = f"the result of a statement in a function exceeds {MAX_RESULT_BYTES >> 20} MiB"
                     raise PgError("54000", message, hint="Read it in parts.")
                 rows += decode_texts(batch)
-            elif options.use == "first" and not options.is_dynamic:
+            if is_query and 0 < options.max_rows <= len(rows):
+                del rows[options.max_rows :]
                 break
     count = outcome.tag.rpartition(" ")[2]
     return _Result(statement, rows, int(count) if statement.fields is None and count.isdigit() else row_count)

@@ -65,6 +65,8 @@ async def _answer_call(session: CommandSession, name: str, arguments: Sequence[s
         case ("pg_advisory_unlock_all",):
             transaction.advisory_locks.release_session_locks()
             return ""
+        case ("pg_trigger_depth",):
+            return str(session.write_context.trigger_depth)
         case ("lastval",):
             return str(session.sequences.get_last())
         case "nextval" | "currval" | "setval", str(oid), *rest if _INTEGER.fullmatch(oid):

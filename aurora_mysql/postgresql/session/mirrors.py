@@ -12,7 +12,7 @@ from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.clock import write_begin
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
-from aurora_mysql.postgresql.session.settings import Settings, write_local_settings
+from aurora_mysql.postgresql.session.settings import ChangedSetting, Settings, is_custom, write_local_settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.sql.context.session import SessionContext
 
@@ -96,6 +96,7 @@ class SessionMirrors:
         settings = self._settings.export() | {"search_path": self.search_path}
         if settings != level.settings:
             level.settings = settings
+            self.current.custom_settings.update(filter(is_custom, settings))
             if self.current.in_transaction:
                 await self.current.post(write_local_settings(settings))
 
@@ -108,7 +109,9 @@ class SessionMirrors:
 
     async def _borrow(self, database: MirrorDatabase, level: _Level) -> MirrorConnection:
         try:
-            connection = await database.spares.take()
+            # PostgreSQL never forgets a custom setting, and would show an empty value where this session has none.
+            known = self._settings.export().keys()
+            connection = await database.spares.take(lambda spare: spare.custom_settings <= known)
         except PgError as error:
             if error.sqlstate != "53300":
                 raise
@@ -136,13 +139,19 @@ class SessionMirrors:
             await connection.end_transaction("ROLLBACK")
         database.spares.give_back(connection)
 
-    def take_changed_settings(self) -> dict[str, str]:
+    def take_changed_settings(self) -> dict[str, ChangedSetting]:
         """Return the settings that code has changed on the current connection."""
         after, self.current.code_settings = self.current.code_settings, {}
         if not after:
             return {}
+        self.current.custom_settings.update(filter(is_custom, after))
         before = self._settings.export() if self.current is self.own else self._level.settings
-        return {name: value for name, value in after.items() if value is not None and value != before.get(name)}
+        lasting = (after.pop("endpoint.lasting", None) or "").split(",")
+        return {
+            name: ChangedSetting(value, name.lower() in lasting or name == "endpoint.settings")
+            for name, value in after.items()
+            if value is not None and (value != before.get(name) or name.lower() in lasting)
+        }
 
     @asynccontextmanager
     async def enter_code(

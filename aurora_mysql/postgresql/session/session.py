@@ -22,6 +22,7 @@ from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
+from aurora_mysql.postgresql.query.privileges import find_accesses
 from aurora_mysql.postgresql.rows.query_plan import QueryPlan, plan_query, plan_rows
 from aurora_mysql.postgresql.rows.results import read_all
 from aurora_mysql.postgresql.rows.row_query import MAX_BOUND_CHARS
@@ -37,7 +38,7 @@ from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.serial_order import SerialOrder
-from aurora_mysql.postgresql.session.settings import Settings, write_local_settings
+from aurora_mysql.postgresql.session.settings import Settings, write_settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.postgresql.statement import (
     Client,
@@ -214,9 +215,7 @@ class ClientSession:
                 outcome.rows = await read_all(self, outcome)
             postponed[start:] = await self.check_keys(start, lambda *key: not self.transaction.is_deferred(*key))
         if not self._depth and not self.mirrors.is_in_code and (changed := self.mirrors.take_changed_settings()):
-            await self.transaction.change_settings(
-                "" if self.mirror is self.mirrors.own else write_local_settings(changed)
-            )
+            await self.transaction.change_settings("" if self.mirror is self.mirrors.own else write_settings(changed))
         return outcome
 
     async def run_in_code(self, entry: CachedStatement, params: Parameters) -> Outcome:
@@ -227,6 +226,8 @@ class ClientSession:
         if self.write_context.is_in_query and not entry.only_reads:
             feature = "a function that writes in this part of a query"
             raise unsupported(feature, "Call it in the outermost select list, or in FROM with constant arguments.")
+        if (batch := self.write_context.batch) is not None and entry.reads_tables and entry.statement.tree:
+            batch.note_accesses(one.source for one, _ in find_accesses(entry.statement))
         outer_depth = self._depth
         self._depth = 0
         try:

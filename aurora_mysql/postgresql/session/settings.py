@@ -6,6 +6,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from typing import NamedTuple
 
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
@@ -38,7 +39,14 @@ _ANALYSIS = (
 _CUSTOM_NAMES = "endpoint.settings"
 _CUSTOM_OPTION = re.compile(r"(?:-c\s*|--)(\w+(?:\.\w+)+)=")
 #: The settings that each of the session's connections to the mirror has.
-_COPIED = (*_ANALYSIS, "application_name", "check_function_bodies", "client_min_messages", _CUSTOM_NAMES)
+_COPIED = (
+    *_ANALYSIS,
+    "application_name",
+    "check_function_bodies",
+    "client_min_messages",
+    "lock_timeout",
+    _CUSTOM_NAMES,
+)
 _NAMES = (
     _CUSTOM_NAMES,
     *_RESTRICTED,
@@ -58,6 +66,13 @@ _PINNED_VARIABLES = {
     "transaction_isolation": "READ-COMMITTED",
     **{name: VARIABLES[name].default for name in ("sql_select_limit", "sql_safe_updates", "sql_auto_is_null")},
 }
+
+
+class ChangedSetting(NamedTuple):
+    """Code has given a setting this value, which ends with the transaction unless it `is_lasting`."""
+
+    value: str
+    is_lasting: bool
 
 
 class Settings(dict[str, str]):
@@ -82,17 +97,20 @@ class Settings(dict[str, str]):
         values = {name: (row[0] or b"").decode(errors="replace") for name, row in zip(_NAMES, rows, strict=True)}
         _check_restricted(values)
         self._custom = {}
-        if names := [name for name in values[_CUSTOM_NAMES].split(",") if _is_custom(name)]:
+        if names := [name for name in values[_CUSTOM_NAMES].split(",") if is_custom(name)]:
             response = await self._mirror.run_script(";".join(f"SHOW {quote_name(name)}" for name in names))
             self._custom = {name: str(value) for name, (value,) in zip(names, response.decode_rows(), strict=True)}
         self.idle_in_transaction_s, self.idle_s = (_parse_duration_s(values[name]) for name in _STORED_TIMEOUTS)
         self.update(values)
         self.cache_key = "\0".join(values[name] for name in _ANALYSIS)
         self.statement_timeout_s = _parse_duration_s(values["statement_timeout"])
-        self.lock_timeout_s = _parse_duration_s(values["lock_timeout"])
+        self._apply_lock_timeout()
+        self._ctx.client.program_name = values["application_name"]
+
+    def _apply_lock_timeout(self) -> None:
+        self.lock_timeout_s = _parse_duration_s(self["lock_timeout"])
         lock_timeout_s = math.ceil(self.lock_timeout_s)
         self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
-        self._ctx.client.program_name = values["application_name"]
 
     def export(self) -> dict[str, str]:
         """Return the settings that affect analysis and results, for another connection."""
@@ -105,30 +123,42 @@ class Settings(dict[str, str]):
         _check_restricted(values)
         saved = dict(self), self._custom, self.cache_key
         self.update({name: value for name, value in values.items() if name in _COPIED})
-        self._custom = {name: value for name, value in values.items() if _is_custom(name)}
+        if _CUSTOM_NAMES in exported:
+            self._custom = {name: value for name, value in values.items() if is_custom(name)}
         self.cache_key = "\0".join(self[name] for name in _ANALYSIS)
+        has_own_timeout = self["lock_timeout"] != saved[0]["lock_timeout"]
         try:
+            if has_own_timeout:
+                self._apply_lock_timeout()
             yield
         finally:
             self.update(saved[0])
+            if has_own_timeout:
+                self._apply_lock_timeout()
             self._custom, self.cache_key = saved[1:]
 
     def write_declaration(self, name: str) -> str:
         """Return the statement that adds a name to those of the custom settings, or '' if there is no need."""
-        if not _is_custom(name) or name in self._custom:
+        if not is_custom(name) or name in self._custom:
             return ""
         return f"SET {_CUSTOM_NAMES} = {quote_literal(','.join([*self._custom, name]))}"
 
 
 def write_local_settings(values: Mapping[str, str]) -> str:
+    return write_settings({name: ChangedSetting(value, False) for name, value in values.items()})
+
+
+def write_settings(values: Mapping[str, ChangedSetting]) -> str:
     calls = (
-        f"pg_catalog.mirror_set_config({quote_literal(name)}, {quote_literal(one)}, true)"
-        for name, one in values.items()
+        f"pg_catalog.mirror_set_config({quote_literal(name)}, {quote_literal(value)}, {not is_lasting})"
+        if value or is_lasting or not is_custom(name)
+        else f"pg_catalog.mirror_clear_setting({quote_literal(name)})"
+        for name, (value, is_lasting) in values.items()
     )
     return f"SELECT {', '.join(calls)}"
 
 
-def _is_custom(name: str) -> bool:
+def is_custom(name: str) -> bool:
     return "." in name and not name.startswith("endpoint.")
 
 
@@ -147,7 +177,7 @@ def prepare_startup(settings: Mapping[str, str]) -> dict[str, str]:
     """Return a client's startup parameters for the mirror."""
     renamed = {rename_idle_timeouts(name): value for name, value in settings.items()}
     defaults = "".join(f"-c {name}=0 " for name in _STORED_TIMEOUTS)
-    custom = filter(_is_custom, [*settings, *_CUSTOM_OPTION.findall(settings.get("options", ""))])
+    custom = filter(is_custom, [*settings, *_CUSTOM_OPTION.findall(settings.get("options", ""))])
     renamed[_CUSTOM_NAMES] = ",".join(custom).lower()
     return {**renamed, "options": defaults + _IDLE_TIMEOUT.sub(r"endpoint.\1", settings.get("options", ""))}
 

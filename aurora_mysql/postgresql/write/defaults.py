@@ -10,8 +10,10 @@ from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.bind.functions import generate_uuid
 from aurora_mysql.postgresql.bind.scope import Binding
 from aurora_mysql.postgresql.bind.values import read_clock
+from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.mirror.clock import pin_clock
 from aurora_mysql.postgresql.mirror.definitions import CURRENT_TIME, RANDOM_UUID
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.rows.clock import format_now
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
@@ -29,6 +31,18 @@ _BATCH_VALUES = 5000
 def has_own_default(codec: ColumnCodec) -> bool:
     """Return True if :func:`generate_defaults` must be asked for the column."""
     return codec.column.auto_increment or bool(_get_expression(codec)) or _find_clock_type(codec) is not None
+
+
+def calls_code(schema: MirrorSchema, codec: ColumnCodec) -> bool:
+    """Return True if the default of a column may call a function that uses tables."""
+    return may_call_code(schema, _get_expression(codec))
+
+
+def may_call_code(schema: MirrorSchema, expression: str) -> bool:
+    if "(" not in expression:
+        return False
+    names = {one.name.partition(".")[2] for one in schema.added.functions.values() if one.may_use_tables}
+    return any(token.name in names for token in tokenize(expression))
 
 
 def _get_expression(codec: ColumnCodec) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -11,7 +11,7 @@ from aurora_mysql.catalog.model import ForeignKey, Table
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.engine.transaction.write_input import RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.statement import DeferredTrigger, Session, change_write_context
+from aurora_mysql.postgresql.statement import DeferredTrigger, Postponed, Session, change_write_context
 from aurora_mysql.postgresql.write.key_actions import apply_action
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.triggers import Change, Trigger, list_triggers
@@ -57,8 +57,11 @@ class EventRun:
         session = self._session
         if self._event.table.postgresql.query and not session.write_context.is_refresh:
             raise PgError("42809", f'cannot change materialized view "{self._event.table.name}"')
+        postponed = session.write_context.postponed or Postponed()
         for trigger in self._event.select("BEFORE", is_row=False):
-            await trigger.fire(session)
+            if trigger.key not in postponed.statement_triggers:
+                postponed.statement_triggers[trigger.key] = []
+                await trigger.fire(session)
 
     async def fire_before(self, old: Row, new: Row) -> Row | None:
         """Return the new row as the triggers leave it, or None if one of them skips the change."""
@@ -88,13 +91,18 @@ class EventRun:
         size.add_rows(1, len(old) + len(new))
         size.add_text(sum(len(value) for value in (*old, *new) if isinstance(value, str | bytes)))
 
+    def announce(self, postponed: Postponed) -> None:
+        """Take over the AFTER triggers that earlier parts of the statement would fire for the same event."""
+        for trigger in self._event.select("AFTER", is_row=False):
+            postponed.statement_triggers.setdefault(trigger.key, []).append(self._changes)
+
     async def fire_row_triggers(self) -> None:
         """Fire the AFTER triggers of the rows, and carry out the actions of foreign keys."""
         session = self._session
         event = self._event
         rows = [] if self._collector is None else await self._collector.finish()
         if any(trigger.transitions for trigger in event.triggers):
-            self._changes = await self._list_changes(rows)
+            self._changes += await self._list_changes(rows)
         immediate = []
         for trigger in event.select("AFTER", is_row=True):
             deferred = DeferredTrigger(
@@ -111,10 +119,12 @@ class EventRun:
                 for trigger in immediate:
                     await trigger.fire(session, old, new, self._changes)
 
-    async def fire_statement_triggers(self) -> None:
+    async def fire_statement_triggers(self, postponed: Postponed) -> None:
         with use_table(self._session, self._event.table):
             for trigger in self._event.select("AFTER", is_row=False):
-                await trigger.fire(self._session, changes=self._changes)
+                if postponed.statement_triggers[trigger.key][-1] is self._changes:
+                    parts = postponed.statement_triggers.pop(trigger.key)
+                    await trigger.fire(self._session, changes=[change for part in parts for change in part])
 
     async def _fire_deferred(self, trigger: Trigger, rows: WriteInput) -> None:
         with use_table(self._session, self._event.table):
@@ -134,7 +144,10 @@ async def finish_events(session: Session, runs: Sequence[EventRun]) -> None:
     """Have the AFTER triggers and the actions of foreign keys run when the outermost statement ends."""
     if due := [run for run in runs if run.has_later_work]:
         async with postpone_triggers(session) as postponed:
-            postponed += [*(run.fire_row_triggers for run in due), *(run.fire_statement_triggers for run in due)]
+            postponed.work += [run.fire_row_triggers for run in due]
+            for run in due:
+                run.announce(postponed)
+                postponed.work.append(partial(run.fire_statement_triggers, postponed))
 
 
 async def _read_changes(rows: WriteInput) -> AsyncIterator[Change]:
@@ -149,17 +162,17 @@ def use_table(session: Session, table: Table) -> AbstractContextManager[None]:
 
 
 @asynccontextmanager
-async def postpone_triggers(session: Session) -> AsyncIterator[list[Callable[[], Awaitable[None]]]]:
+async def postpone_triggers(session: Session) -> AsyncIterator[Postponed]:
     """Yield the queue of work that follows the outermost statement. That work may add more, as a cascade does."""
     outer = session.write_context
     if outer.postponed is not None:
         yield outer.postponed
         return
-    postponed: list[Callable[[], Awaitable[None]]] = []
+    postponed = Postponed()
     with change_write_context(session, postponed=postponed):
         yield postponed
-        while postponed:
-            batch = postponed[::-1]
-            postponed.clear()
+        while postponed.work:
+            batch = postponed.work[::-1]
+            postponed.work.clear()
             while batch:
                 await batch.pop()()

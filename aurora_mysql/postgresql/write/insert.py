@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from functools import partial
+from itertools import compress
 from operator import itemgetter
 from typing import Any
 
@@ -15,10 +17,12 @@ from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.late_calls import calls_volatile_code
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Expressions, map_rows
 from aurora_mysql.postgresql.rows.results import encode_returning, open_batches, split_rows, split_values
-from aurora_mysql.postgresql.statement import Outcome, Session
+from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.statement import Batch, Outcome, Session, change_write_context
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.postgresql.write.command import build_insert
 from aurora_mysql.postgresql.write.conflict import OnConflict
@@ -54,7 +58,14 @@ class InsertPlan:
         nodes = [node for row, mask in zip(rows, self._masks, strict=True) for at, node in enumerate(row) if mask[at]]
         self._query = extract_query(scope.statement.sql) if "subquery" in source else None
         columns = [(n["varno"], n["varattno"]) for n in walk(nodes if self._query else None) if n["node"] == "VAR"]
-        self._values = Expressions(scope, nodes, {key: itemgetter(key[1] - 1) for key in columns})
+        readers = {key: itemgetter(key[1] - 1) for key in columns}
+        #: The expressions of rows that are computed together. A volatile function sees the earlier rows.
+        self._groups = [(Expressions(scope, nodes, readers), self._masks)]
+        if len(rows) > 1 and calls_volatile_code(nodes, scope.builtins):
+            pairs = zip(rows, self._masks, strict=True)
+            self._groups = [(Expressions(scope, list(compress(row, mask))), [mask]) for row, mask in pairs]
+        queries = [node for node in walk(source.get("subquery")) if node["node"] == "QUERY"]
+        self._is_batch = calls_volatile_code([[one["targetList"], one["jointree"]] for one in queries], scope.builtins)
         self._rows, self.is_short = rows, len(scope.statement.sql) <= MAX_INLINE_CHARS
         self._on_conflict = OnConflict(target, tree["onConflict"]) if tree["onConflict"] else None
         returned = [entry["expr"] for entry in tree["returningList"] or ()]
@@ -77,12 +88,13 @@ class InsertPlan:
         async def insert(tx: Transaction) -> Inserter:
             inserter = Inserter(session, tx, self._target, self._codecs, params, self._on_conflict)
             await inserter.begin()
-            if self._query is None:
-                await inserter.add_rows(await self._compute_rows(session, params, [()]))
+            compute = partial(_compute_rows, session, params, self._codecs)
+            for group in self._groups if self._query is None else ():
+                await inserter.add_rows(await compute(*group, [()]))
             async for batch in read_batches(batches):
                 for messages in (part for (data,) in batch for part in split_rows(data)):
                     inputs = await map_rows(session, _decode_row, messages)
-                    await inserter.add_rows(await self._compute_rows(session, params, inputs))
+                    await inserter.add_rows(await compute(*self._groups[0], inputs))
             await inserter.finish()
             return inserter
 
@@ -102,21 +114,34 @@ class InsertPlan:
     async def _run_query(self, session: Session, params: Parameters, sql: str) -> WriteInput:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
         query = await session.analyse(sql, self._statement.param_types)
-        outcome = await session.execute(query, params, [TEXT] * len(query.fields or ()))
         spool = create_spool(session.executor.services.engine)
-        async with open_batches(outcome) as batches:
-            async for batch in batches:
-                await asyncio.to_thread(spool.add_rows, Rows([(bytes(batch.data),)]))
+        watched = Batch(self._target.table)
+        row_count = 0
+        with change_write_context(session, batch=watched) if self._is_batch else nullcontext():
+            async with open_batches(await session.execute(query, params, [TEXT] * len(query.fields or ()))) as batches:
+                async for batch in batches:
+                    row_count += batch.row_count
+                    await asyncio.to_thread(spool.add_rows, Rows([(bytes(batch.data),)]))
+        watched.check(row_count)
         return spool
 
-    async def _compute_rows(self, session: Session, params: Parameters, inputs: Sequence[Row]) -> list[list[Value]]:
-        texts = [text for row in await self._values.evaluate(session, params, inputs) for text in row]
-        rows = map(partial(self._fill_row, iter(texts)), self._masks * len(inputs))
-        is_large = sum(map(len, filter(None, texts))) + len(texts) > MAX_INLINE_CHARS
-        return await asyncio.to_thread(list, rows) if is_large else list(rows)
 
-    def _fill_row(self, texts: Iterator[str | None], mask: list[bool]) -> list[Value]:
-        return [codec.parse(next(texts)) if mask[at] else DEFAULT for at, codec in enumerate(self._codecs)]
+async def _compute_rows(
+    session: Session,
+    params: Parameters,
+    codecs: Sequence[ColumnCodec],
+    values: Expressions,
+    masks: list[list[bool]],
+    inputs: Sequence[Row],
+) -> list[list[Value]]:
+    texts = [text for row in await values.evaluate(session, params, inputs) for text in row]
+    rows = map(partial(_fill_row, codecs, iter(texts)), masks * len(inputs))
+    is_large = sum(map(len, filter(None, texts))) + len(texts) > MAX_INLINE_CHARS
+    return await asyncio.to_thread(list, rows) if is_large else list(rows)
+
+
+def _fill_row(codecs: Sequence[ColumnCodec], texts: Iterator[str | None], mask: list[bool]) -> list[Value]:
+    return [codec.parse(next(texts)) if mask[at] else DEFAULT for at, codec in enumerate(codecs)]
 
 
 def _is_xmax(node: Node) -> bool:

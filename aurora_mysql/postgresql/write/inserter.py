@@ -68,14 +68,20 @@ class Inserter(RowInserter):
     async def add_columns(self, columns: Sequence[Sequence[Value]], count: int) -> None:
         """Insert `count` rows, given as one sequence for each column."""
         await lock_table(self.tx, self._target.table, "IX")
-        for start in range(0, count, BATCH_ROWS):
-            size = min(count - start, BATCH_ROWS)
+        # The function of a default sees the earlier rows.
+        batch_rows = 1 if self._calls_code(columns) else BATCH_ROWS
+        for start in range(0, count, batch_rows):
+            size = min(count - start, batch_rows)
             batch = [list(values[start : start + size]) for values in columns]
             batch += [[DEFAULT] * size for _ in self._codecs[len(columns) :]]
             for codec in self._target.generating_codecs:
                 await self._generate_defaults(codec, batch[self._codecs.index(codec)])
             await self._insert(list(zip(*batch, strict=True)) or [()] * size)
             check_postponed_size(self.ctx)
+
+    def _calls_code(self, columns: Sequence[Sequence[Value]]) -> bool:
+        positions = map(self._codecs.index, self._target.code_default_codecs)
+        return any(at >= len(columns) or DEFAULT in columns[at] for at in positions)
 
     async def add_rows(self, rows: Sequence[Sequence[Value]]) -> None:
         """Insert rows, whose values may be DEFAULT."""

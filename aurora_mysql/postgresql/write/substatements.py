@@ -60,13 +60,13 @@ class SubstatementPlan:
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         part, rest = await self.analyse(session)
         table = _find_reread_table(part, rest)
-        async with postpone_triggers(session):
+        async with postpone_triggers(session) as postponed:
             if table is not None and self._can_read_first(rest):
                 return await self._read_first(session, part, rest, params, formats)
             with nullcontext() if table is None else track_changes(session, table):
                 rows = await self._run_part(session, part, params)
                 outcome = await session.execute(rest, [*params, json.dumps(rows)], formats)
-                if session.write_context.postponed and not isinstance(outcome.rows, RowBatch | None):
+                if postponed.work and not isinstance(outcome.rows, RowBatch | None):
                     outcome.rows = await read_all(session, outcome)
             return outcome
 

@@ -29,6 +29,7 @@ class Trigger:
         self.name = stored.name
         self.timing = stored.timing
         self.event, *columns = (token for token in tokenize(clause) if token.text != ",")
+        self.key = table.id, stored.name, self.event.text
         self._columns = {token.name for token in columns[1:]}
         text = stored.action
         head, call = split_tokens(list(tokenize(text)), "EXECUTE")
@@ -42,6 +43,7 @@ class Trigger:
             int(words[at - 1] == "NEW"): head[at + 2].name for at in range(level) if words[at] == "TABLE"
         }
         self._condition = text[head[level + 2].start : head[-1].end] if "WHEN" in words[level:] else "true"
+        self._depth_calls = [one for one in tokenize(self._condition) if one.keyword == "PG_TRIGGER_DEPTH"]
         opening = next(at for at, token in enumerate(call) if token.text == "(")
         self._function = text[call[1].start : call[opening].start]
         self._arguments = [token.text[1:-1].replace("''", "'") for token in call[opening + 1 : -1 : 2]]
@@ -95,8 +97,9 @@ class Trigger:
             name = f"pg_triggers.{self._function}" if function is None else name_trigger_function(function)
             session.mirror.runs_code = True
             session.mirror.counts_table_uses = schema.has_parsed_table_uses
-            with change_write_context(session, transition_tables=tables):
-                yield self._write_query(name, relation), codecs
+            depth = session.write_context.trigger_depth
+            with change_write_context(session, transition_tables=tables, trigger_depth=depth + 1):
+                yield self._write_query(name, relation, depth), codecs
 
     def _get_codecs(self, relation: Relation) -> list[ColumnCodec]:
         if self._codecs is None or self._codecs[0] is not relation:
@@ -106,7 +109,7 @@ class Trigger:
             )
         return self._codecs[1]
 
-    def _write_query(self, function: str, relation: Relation) -> str:
+    def _write_query(self, function: str, relation: Relation, depth: int) -> str:
         new, old = (f"${number}::{relation.qualified_name}" for number in (1, 2))
         items = ",".join(map(_quote_member, self._arguments))
         arguments = [
@@ -116,7 +119,11 @@ class Trigger:
         ]
         call = f"{function}({new}, {old}, {', '.join(map(quote_literal, arguments))})"
         rows = f"pg_catalog.unnest(ARRAY[{new}]) new, pg_catalog.unnest(ARRAY[{old}]) old"
-        source = "" if self._condition == "true" else f"FROM {rows} WHERE {self._condition}"
+        condition = self._condition
+        # The condition has the depth of the statement, which is one less than the function's.
+        for token in reversed(self._depth_calls):
+            condition = f"{condition[: token.start]}{depth}{condition[token.end + len('()') :]}"
+        source = "" if condition == "true" else f"FROM {rows} WHERE {condition}"
         return f"SELECT pg_catalog.num_nulls(r), (r).* FROM (SELECT {call} r {source} OFFSET 0) result"
 
 

@@ -85,3 +85,25 @@ ALTER TABLE small ALTER id TYPE bigint, ALTER big TYPE bigint; ALTER TABLE wide 
 CREATE TABLE code (c char(4) PRIMARY KEY); CREATE TABLE used (c char(4) REFERENCES code); INSERT INTO code VALUES ('ab'); INSERT INTO used VALUES ('ab');
 ALTER TABLE used ALTER c TYPE varchar(9); ALTER TABLE code ALTER c TYPE varchar(9); DELETE FROM code; INSERT INTO used VALUES ('ab'); TABLE used;
 DROP TABLE small CASCADE;
+--- a rewrite keeps the values of a column that is no longer generated
+CREATE TABLE t (a int, g int GENERATED ALWAYS AS (a + 1) STORED); INSERT INTO t VALUES (1), (2);
+ALTER TABLE t ALTER g DROP EXPRESSION, ALTER a TYPE bigint USING a * 2;
+CREATE FUNCTION count_rows() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM t';
+ALTER TABLE t ADD n bigint DEFAULT count_rows();
+SELECT * FROM t ORDER BY a;
+--- expressions follow a renamed label
+CREATE TYPE grade AS ENUM ('a', 'b', 'c');
+CREATE TABLE t (id int PRIMARY KEY, v grade CHECK (v <> 'b'), w grade CHECK (w IN ('a')), is_best bool GENERATED ALWAYS AS (v = 'a') STORED);
+CREATE UNIQUE INDEX ON t (w) WHERE v = 'a'; INSERT INTO t VALUES (1, 'a', 'a');
+ALTER TYPE grade RENAME VALUE 'b' TO 'y'; ALTER TYPE grade RENAME VALUE 'a' TO 'x';
+INSERT INTO t VALUES (2, 'y'); INSERT INTO t VALUES (3, 'x', 'x'); INSERT INTO t VALUES (4, 'x'), (5, 'c', 'x');
+SELECT * FROM t ORDER BY id;
+--- the actions of one ALTER TABLE run in PostgreSQL's order
+CREATE TABLE t (a text, b text); INSERT INTO t VALUES ('5', '6');
+ALTER TABLE t ADD d int, ALTER d SET DEFAULT 4, ALTER a TYPE text USING b, ALTER b TYPE text USING a; TABLE t;
+ALTER TABLE t ADD e int, ALTER e SET DEFAULT 4, ADD IF NOT EXISTS b int DEFAULT 7, DROP b; TABLE t;
+--- a refresh calls the functions of the definition
+CREATE TABLE t (a text); INSERT INTO t VALUES ('A');
+CREATE MATERIALIZED VIEW m AS SELECT lower(a) FROM t;
+CREATE FUNCTION public.lower(text) RETURNS text LANGUAGE sql AS $$ SELECT 'hidden' $$;
+SET search_path = public, pg_catalog; REFRESH MATERIALIZED VIEW m; RESET search_path; TABLE m;
