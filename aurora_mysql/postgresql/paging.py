@@ -2,7 +2,7 @@
 
 Groups are ordered by their keys. Other rows come in the order in which the planner's reference plan reads them, which
 costs nothing if that plan runs. The row binder records that order for DuckDB. If it can't bind a statement, DuckDB
-serves every page, and uses the primary keys.
+serves every page, and uses the primary keys. UNION ALL has the rows of one branch after those of the other.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ from aurora_mysql.postgresql.tree import RTE_FUNCTION, SKIP_LOCKED, WITH_TIES, N
 
 #: Each term has a range table index, a position in `Table.columns` or ROW_NUMBER, and whether it descends.
 ReadOrder = Sequence[tuple[int, int, bool]]
+#: SetOperation.
+_UNION = 1
 _STREAMED_FORMS = ("hasRecursive", "hasTargetSRFs", "hasWindowFuncs", "setOperations", "values_lists")
 
 
@@ -64,7 +66,8 @@ class Paging:
 
     def _add(self, query: Node) -> None:
         self._orders[id(query["jointree"])] = None
-        for inner in () if is_grouped(query) or query["setOperations"] else self._list_sources(query):
+        has_own_order = is_grouped(query) or (query["setOperations"] and not list_union_branches(query))
+        for inner in () if has_own_order else self._list_sources(query):
             if inner not in self and not _is_limited(inner):
                 self._add(inner)
 
@@ -76,6 +79,19 @@ class Paging:
 
 def is_grouped(query: Node) -> bool:
     return any(query.get(field) for field in ("hasAggs", "groupClause", "groupingSets", "havingQual"))
+
+
+def list_union_branches(query: Node) -> list[int]:
+    """Return the range table indexes of a chain of UNION ALL, and none for any other query."""
+    node = top = query.get("setOperations")
+    sides = []
+    while node and node["node"] != "RANGETBLREF":
+        if node["op"] != _UNION or not node["all"] or node["colTypes"] != top["colTypes"]:
+            return []
+        sides.append(node["rarg"])
+        node = node["larg"]
+    is_flat = node and all(side["node"] == "RANGETBLREF" for side in sides)
+    return [side["rtindex"] for side in (node, *reversed(sides))] if is_flat else []
 
 
 def list_tie_clauses(query: Node) -> list[Node] | None:

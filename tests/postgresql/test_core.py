@@ -29,6 +29,7 @@ STATEMENTS = [
     "SELECT v, name FROM c JOIN p ON p.id = c.p WHERE c.id = %s",
     "SELECT id FROM c WHERE id > %s ORDER BY id LIMIT 20",
     "SELECT EXISTS (SELECT 1 FROM c WHERE p = %s)",
+    "SELECT * FROM (SELECT id, name FROM p UNION ALL SELECT p, v FROM c) u WHERE id = %s ORDER BY 2",
     "SELECT id FROM p WHERE name = 'n' || %s::text",
     "SELECT n FROM p WHERE id = %s FOR UPDATE",
     "SELECT id FROM c WHERE p = %s ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED",

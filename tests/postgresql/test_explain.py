@@ -75,7 +75,7 @@ def test_only_analyze_has_effects_and_has_them_once(endpoint, sql, shown, effect
 
 
 def test_plan_of_duckdb_has_its_reason_and_rows(pg):
-    sql = "WITH c AS MATERIALIZED (SELECT a FROM t WHERE b = 1) TABLE c UNION ALL TABLE c"
+    sql = "WITH c AS MATERIALIZED (SELECT a FROM t WHERE b = 1) TABLE c UNION ALL SELECT rank() OVER () FROM c"
     first, second, *_ = explain(pg, f"(ANALYZE, TIMING OFF) {sql}").splitlines()
     assert first.endswith("(actual rows=10 loops=1)") and second == "  Executor: DuckDB (query_form)"
     assert "DuckDB (many_rows)" in explain(pg, "ANALYZE SELECT sum(t.a + u.b) FROM t, t u")

@@ -8,7 +8,7 @@ def test_a_query_that_only_duckdb_runs_finds_keys_without_a_scan(pg, mysql):
     def count_scans():
         return int(query(mysql, "SHOW GLOBAL STATUS LIKE 'Handler_read_first'")[0][1])
 
-    pg.execute("CREATE TABLE t (id int PRIMARY KEY, u uuid UNIQUE, code text UNIQUE, v int)")
+    pg.execute("CREATE TABLE t (id int PRIMARY KEY, u uuid UNIQUE, code varchar(99) UNIQUE, v int)")
     pg.execute(f"INSERT INTO t (id) SELECT generate_series(1, {LARGE_TABLE_ROWS})")
     pg.execute(f"UPDATE t SET u = '{7:032}', code = 'seven', v = 1 WHERE id = 7")
     for condition, scans in (("v = 1", 1), ("id = 7", 0), (f"u = '{7:032}'", 0), ("code IN ('seven', 'none')", 0)):

@@ -18,6 +18,9 @@ FORMS = [
     "WITH c AS (SELECT owner, count(*) k FROM item GROUP BY 1) SELECT owner FROM c WHERE {} ORDER BY k",
     "SELECT o.id, i.id FROM owner o LEFT JOIN item i ON i.owner = o.id AND i.at < 99 WHERE {} ORDER BY region",
     "SELECT id, rank() OVER (PARTITION BY n ORDER BY at) FROM item WHERE {} ORDER BY tenant",
+    "SELECT id, n FROM item WHERE {} AND at > 20 UNION ALL SELECT id, owner FROM item WHERE tenant = 1 ORDER BY 2",
+    """SELECT u.id FROM (SELECT id, owner FROM item WHERE tenant = 1 UNION ALL SELECT id, n FROM item) u
+        JOIN owner o ON o.id = u.owner WHERE {} AND u.owner < 9 ORDER BY region""",
     "SELECT at, n FROM item WHERE {} UNION SELECT id, region FROM owner ORDER BY 2",
 ]
 

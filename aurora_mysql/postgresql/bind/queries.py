@@ -1,4 +1,4 @@
-"""Bind QUERY nodes and subqueries. DuckDB runs the forms that are missing here, such as windows and set operations."""
+"""Bind QUERY nodes and subqueries. DuckDB runs the forms that are missing here, such as windows and EXCEPT."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ from functools import partial
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.programs import opcodes
+from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.bind import conditions, functions, values
 from aurora_mysql.postgresql.bind.aggregates import bind_aggregate
 from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sort_key
 from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
-from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
+from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
 from aurora_mysql.postgresql.mirror.builtins import Builtins
-from aurora_mysql.postgresql.paging import list_tie_clauses
+from aurora_mysql.postgresql.paging import list_tie_clauses, list_union_branches
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
@@ -27,7 +28,8 @@ from aurora_mysql.sql.bound_tree.expressions import ColumnRef, Expr
 from aurora_mysql.sql.bound_tree.groups import Groups, OrderTerm
 from aurora_mysql.sql.bound_tree.operators import Case, Coalesce
 from aurora_mysql.sql.bound_tree.predicates import Comparison, is_null, negate
-from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.queries import Select, SetOperation
+from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.bound_tree.relations import ROW_NUMBER, Source
 from aurora_mysql.sql.bound_tree.sources import DerivedSource, Join, TableSource, list_sources
 from aurora_mysql.sql.bound_tree.subqueries import Exists, InQuery, Scalar
@@ -37,7 +39,7 @@ from aurora_mysql.sql.type_rules.types import BOOL, INT, from_column_type
 
 _OTHER_FORMS = (
     "hasWindowFuncs", "hasTargetSRFs", "hasDistinctOn", "hasRecursive", "hasModifyingCTE", "groupingSets",
-    "setOperations", "rowMarks",
+    "rowMarks",
 )  # fmt: skip
 #: JoinType.
 _INNER, _FULL, _RIGHT = 0, 2, 3
@@ -79,7 +81,8 @@ def enter_query(parent: RowScope, query: Node) -> tuple[RowScope, Select]:
     """Bind FROM and WHERE. Return the scope of the other clauses, and the query for :func:`finish_query`."""
     if any(query.get(name) for name in _OTHER_FORMS) or query["limitOption"] == WITH_TIES:
         raise NeedsDuckDB
-    scope, sources = parent.enter(query), None
+    scope = parent.enter(query)
+    sources: Join | Source | None = _bind_union(scope) if query.get("setOperations") else None
     for item in query["jointree"]["fromlist"] or ():
         added = _bind_item(scope, item)
         sources = added if sources is None else Join(sources, added)
@@ -201,6 +204,32 @@ def _bind_item(scope: RowScope, node: Node) -> Join | Source:
     scope.add_columns(index, columns)
     scope.derived[index] = source
     return source
+
+
+def _bind_union(scope: RowScope) -> DerivedSource:
+    """Bind UNION ALL as a source. The query's other clauses know its columns as those of the first branch."""
+    operation = scope.query["setOperations"]
+    if not (indexes := list_union_branches(scope.query)) or len(indexes) > _MAX_TABLES:
+        raise NeedsDuckDB
+    branches = [bind_query(scope, scope.get_entry(index)["subquery"]) for index in indexes]
+    pairs = zip(operation["colTypes"] or (), operation["colTypmods"] or (), strict=True)
+    own_types = [scope.binding.find_type(*pair) for pair in pairs]
+    if not all(all(map(_is_unchanged, items, own_types)) for _, items in branches):
+        raise NeedsDuckDB
+    columns = [OutputColumn("", own.sql_type) for own in own_types]
+    union = SetOperation(columns=columns, operator="union", branches=[select for select, _ in branches])
+    source = scope.derived[indexes[0]] = DerivedSource("", union, len(columns))
+    references = (ColumnRef(own.sql_type, source=source, position=at) for at, own in enumerate(own_types))
+    scope.add_columns(indexes[0], list(map(Bound, references, own_types)))
+    return source
+
+
+def _is_unchanged(item: Bound, target: ValueType) -> bool:
+    """Return True if a branch's values need no conversion to the union's type."""
+    source = item.type
+    if source.oid == target.oid:
+        return source.name != "char" or source.typmod == target.typmod
+    return any(source.oid in oids and target.oid in oids for oids in (types.INTEGERS, (types.TEXT, types.VARCHAR)))
 
 
 def _bind_table(scope: RowScope, index: int, entry: Node) -> TableSource:

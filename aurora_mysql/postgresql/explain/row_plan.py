@@ -14,7 +14,7 @@ from aurora_mysql.sql.bound_tree.calls import Call, Cast
 from aurora_mysql.sql.bound_tree.expressions import Constant, Expr
 from aurora_mysql.sql.bound_tree.groups import OrderTerm
 from aurora_mysql.sql.bound_tree.predicates import Comparison
-from aurora_mysql.sql.bound_tree.queries import Select
+from aurora_mysql.sql.bound_tree.queries import Select, SetOperation
 from aurora_mysql.sql.bound_tree.query_base import Query
 from aurora_mysql.sql.bound_tree.sources import DerivedSource
 from aurora_mysql.sql.plan.dependencies import expand_order
@@ -26,6 +26,10 @@ from aurora_mysql.sql.statements.select.explain.traditional import list_subqueri
 
 class RowPlanWriter(ExpressionWriter):
     def describe(self, select: Query) -> PlanNode:
+        if isinstance(select, SetOperation):
+            branches = [self.describe(one) | {"Parent Relationship": "Member"} for one in select.branches]
+            node = make_node("Append", *branches)
+            return node | {"Plan Rows": sum(one.get("Plan Rows", 1) for one in branches)}
         assert isinstance(select, Select), "DuckDB runs the other queries"
         plan, groups = self._planner.plan(select), select.groups
         self._merged.update(plan.merged)

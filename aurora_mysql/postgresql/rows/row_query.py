@@ -133,7 +133,7 @@ class RowQuery:
         if (rows := await self._find(session, params)) is None:
             return None
         if self._in_mirror is not None:
-            inputs = self._in_mirror.format(rows)
+            inputs = self._in_mirror.format(rows[: session.write_context.row_limits.get(self._statement.sql) or None])
             return None if inputs is None else await self._in_mirror.evaluator.encode(session, params, inputs, formats)
         if (data := self._codec.encode(rows, formats)) is not None:
             return RowBatch(data, len(rows))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.paging import list_union_branches
 from aurora_mysql.postgresql.translate.comparisons import is_own_equality_key, make_equality_key
 from aurora_mysql.postgresql.translate.context import convert_representation
 from aurora_mysql.postgresql.translate.native import cast_value
@@ -31,6 +32,8 @@ def translate_set_operation(scope: SqlScope, node: Node) -> Select:
     unified = [translation.unify(values) for values in zip(*(side.columns for side in sides), strict=True)]
     columns = [values[0] for values in unified]
     items = [[values[at].sql for values in unified] for at in range(len(sides))]
+    if scope.query in translation.statement.paging and list_union_branches(scope.query):
+        return _unite_in_order(sides, items, columns).bind(translation)
     if operator == "UNION ALL" or all(is_own_equality_key(translation, column) for column in columns):
         sql = f" {operator} ".join(map(Select.to_sql, sides, items))
         return Subquery(f"({sql})", columns).bind(translation)
@@ -42,6 +45,16 @@ def translate_set_operation(scope: SqlScope, node: Node) -> Select:
         right=f"sum({side}) OVER (PARTITION BY {keys})",
     )
     return Subquery(f"(SELECT * FROM ({both}) QUALIFY {condition})", columns).bind(translation)
+
+
+def _unite_in_order(sides: Sequence[Select], items: Sequence[Sequence[str]], columns: Sequence[Value]) -> Subquery:
+    """Return a UNION ALL whose sort keys are the number of the side, and then the keys of each side."""
+    parts = []
+    for at, side in enumerate(sides):
+        keys = [key if other is side else "NULL" for other in sides for key, _ in other.order]
+        parts.append(side.to_sql([*items[at], str(at), *keys]))
+    directions = [" ASC", *(direction for side in sides for _, direction in side.order)]
+    return Subquery(f"({' UNION ALL '.join(parts)})", columns, directions)
 
 
 def _format_keys(scope: SqlScope, columns: Sequence[Value]) -> str:
@@ -69,7 +82,7 @@ def _translate_side(scope: SqlScope, side: Node, operation: Node) -> Select:
     known = scope.translation.builtins.types
     oids = [known[oid].base_oid if oid in known else oid for oid in operation["colTypes"] or ()]
     pairs = zip(select.columns, oids, strict=True)
-    return Select(select.source, [scope.translation.to_duckdb(cast_value(scope.translation, *pair)) for pair in pairs])
+    return select._replace(columns=[scope.translation.to_duckdb(cast_value(scope.translation, *one)) for one in pairs])
 
 
 def get_cte_name(node: Node) -> str:

@@ -21,6 +21,7 @@ from aurora_mysql.postgresql.tree import UPDATE, is_row_independent
 from aurora_mysql.postgresql.write.command import build_change
 from aurora_mysql.postgresql.write.events import EventRun, finish_events, use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.initial_values import compute_initial_values, plan_initial_values
 from aurora_mysql.postgresql.write.matches import MatchFinder
 from aurora_mysql.postgresql.write.size_limit import check_postponed_size
 from aurora_mysql.postgresql.write.target import Assignments, Target
@@ -37,7 +38,9 @@ class ChangePlan:
         self._target, self._statement, self.needs = target, scope.statement, collect_privileges(scope.statement)
         self._command = "UPDATE" if tree["commandType"] == UPDATE else "DELETE"
         self._assignments = Assignments(target, tree["targetList"] or ())
-        nodes, self._width = self._assignments.nodes, len(target.table.columns)
+        self._initial_queries = plan_initial_values(scope, self._assignments)
+        nodes = [node for at, node in enumerate(self._assignments.nodes) if at not in self._initial_queries]
+        self._width = len(target.table.columns)
         reads_other_rows = tree["hasSubLinks"] or len(tree["rtable"]) > 1
         self._values = None if reads_other_rows else Expressions(scope, nodes)
         self._calls_code = calls_volatile_code(nodes, scope.builtins)
@@ -92,6 +95,8 @@ class ChangePlan:
         target, matches = self._target, await self._find(session, params, events, tx)
         if not matches:
             await self._constants.evaluate(session, params, [()])  # PostgreSQL reports their errors while it plans
+        queries = self._initial_queries if matches else {}
+        initial = await compute_initial_values(session, self._statement, queries, params)
         writer = RowWriter(target.get_plan(), session.ctx, tx)
         # The cascades or triggers of one row may change a later one.
         may_change = len(matches) > 1 and (target.is_referenced or target.triggers) and not events.has_row_triggers
@@ -103,8 +108,10 @@ class ChangePlan:
                 values = await self._values.evaluate(session, params, batch)
             for match, texts in zip(batch, values, strict=True):
                 old = self._get_current(tx, match) if may_change else match[: self._width]
-                if old and self._calls_code:
+                if old and (self._calls_code or initial):
                     target.require_unchanged(tx, match)
+                for at, text in initial.items():
+                    texts.insert(at, text)
                 if old and (row := await self._assignments.apply(session, writer, events, old, texts)):
                     count += 1
                     if self._statement.fields is not None:

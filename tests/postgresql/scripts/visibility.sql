@@ -64,3 +64,10 @@ CREATE TRIGGER counted AFTER DELETE ON child REFERENCING OLD TABLE AS gone EXECU
 INSERT INTO child VALUES (1, 1), (2, 2);
 MERGE INTO child USING parent p ON p.id = child.id WHEN MATCHED AND p.id = 1 THEN UPDATE SET parent = 2 WHEN MATCHED THEN UPDATE SET parent = 1;
 DELETE FROM parent WHERE id < 4; SELECT entry FROM log ORDER BY id;
+--- a function in a subquery of SET runs once, and only for a matching row
+CREATE TABLE job (id serial PRIMARY KEY); CREATE TABLE schedule (id int PRIMARY KEY, job bigint, note text);
+INSERT INTO schedule VALUES (1), (2);
+CREATE FUNCTION add_job() RETURNS int[] LANGUAGE sql AS 'INSERT INTO job DEFAULT VALUES RETURNING ARRAY[id]';
+UPDATE schedule SET job = (SELECT unnest(add_job())) WHERE id = 3;
+UPDATE schedule SET note = 'n' || id, job = (SELECT coalesce((SELECT unnest(add_job())), NULL)) + 10;
+SELECT * FROM schedule ORDER BY id; TABLE job;
