@@ -83,7 +83,8 @@ def is_grouped(query: Node) -> bool:
 
 def list_union_branches(query: Node) -> list[int]:
     """Return the range table indexes of a chain of UNION ALL, and none for any other query."""
-    node = top = query.get("setOperations")
+    top: Node = query.get("setOperations") or {}
+    node = top
     sides = []
     while node and node["node"] != "RANGETBLREF":
         if node["op"] != _UNION or not node["all"] or node["colTypes"] != top["colTypes"]:

@@ -19,7 +19,7 @@ from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.postgresql_programs import DIRECTORY_VARIABLE
 from tests.support.cluster import wait_for
-from tests.support.postgresql import Endpoint, run_endpoint
+from tests.support.postgresql import Endpoint, run_endpoint, stop_mirror
 
 pytestmark = pytest.mark.cluster
 
@@ -101,3 +101,32 @@ def test_restart_checks_the_port_before_it_stops(programs):
         check_postgresql_change(ClusterConfig(postgresql_port=other.getsockname()[1]), ClusterState("id", "name"))
     with pytest.raises(ConfigError, match="port and postgresql_port are both 3306"):
         load_config(None, {"postgresql_port": 3306})
+
+
+def test_plans_are_ready_after_a_failover_and_a_restart(programs, tmp_path):
+    statements = ("SELECT n FROM t WHERE id = {}", "UPDATE t SET n = n + 1 WHERE id = {}")
+
+    def count_pending():
+        return int(cluster.query("SHOW GLOBAL STATUS LIKE 'Aurora_plans_pending'")[0][1])
+
+    def check_plans():
+        wait_for(lambda: not count_pending(), 60, "the background plans", every_s=0.1)
+        with Endpoint(cluster).connect(database) as pg, ThreadPoolExecutor(1) as pool, stop_mirror(pg):
+            for sql in statements:
+                assert pool.submit(pg.execute, sql.format(1)).result(10).rowcount == 1
+
+    with run_endpoint(tmp_path, readers=1) as endpoint:
+        cluster = endpoint.cluster
+        database = endpoint.create_database()
+        with endpoint.connect(database) as connection:
+            connection.execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)")
+            for number in range(2, 5):
+                for sql in statements:
+                    connection.execute(sql.format(number))
+        wait_for(lambda: len(list(cluster.data_dir.glob("instances/*/statement-shapes"))) == 2, 30, "both lists")
+        cluster.cli("failover").check_returncode()
+        check_plans()
+        assert cluster.stop() == 0
+        cluster.start()
+        check_plans()
+        cluster.assert_clean_logs()

@@ -1,15 +1,12 @@
 """Warm short statements run in the core, need no mirror there, and keep the session's behaviour."""
 
-import os
-import signal
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 
 import psycopg
 import pytest
 
 from tests.support.cluster import wait_for
-from tests.support.postgresql import WARM_EXECUTIONS
+from tests.support.postgresql import WARM_EXECUTIONS, stop_mirror
 from tests.support.postgresql_scripts import assert_same_results, run_statement
 
 SETUP = """
@@ -48,17 +45,6 @@ STYLES = {
     "unnamed": lambda connection, sql, key: connection.execute(sql, [key], prepare=False),
     "prepared": lambda connection, sql, key: connection.execute(sql, [key], prepare=True, binary=True),
 }
-
-
-@contextmanager
-def stop_mirror(connection):
-    """Stop the session's process in the mirror, so that a statement that needs it would never end."""
-    (pid,) = connection.execute("SELECT pg_backend_pid()").fetchone()
-    os.kill(pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(pid, signal.SIGCONT)
 
 
 def count_native(endpoint, database):

@@ -92,3 +92,14 @@ def run_reference(**settings):
                 yield server
             finally:
                 process.send_signal(signal.SIGQUIT)
+
+
+@contextmanager
+def stop_mirror(connection):
+    """Stop the session's process in the mirror, so that a statement that needs it would never end."""
+    (pid,) = connection.execute("SELECT pg_backend_pid()").fetchone()
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)

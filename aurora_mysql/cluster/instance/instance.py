@@ -263,7 +263,7 @@ class Instance:
         server.follows_upgrade = lambda: self._requests.follows_upgrade
         watch_iam_settings(context)
         self._access.postgresql = None if postgresql is None else postgresql.start(context, executor)
-        self._plan_warm_up = PlanWarmUp(context, executor, lambda: self._routing.peers)
+        self._plan_warm_up = PlanWarmUp(context, executor, lambda: self._routing.peers, self._access.postgresql)
         await self._plan_warm_up.start()
         await self._routing.start(self._access.postgresql, self._plan_warm_up.exchange)
         context.garbage_collector.start()  # collects once, so do it before clients connect

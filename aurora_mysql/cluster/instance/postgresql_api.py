@@ -9,6 +9,7 @@ import duckdb
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.session.mysql.channel_types import ProxiedClient
+from aurora_mysql.sql.context.shape_list import Sample
 from aurora_mysql.sql.executor.executor import Executor
 
 
@@ -16,6 +17,8 @@ class PostgresqlEndpoint(Protocol):
     def create_protocol(self, proxied: ProxiedClient | None = None) -> asyncio.Protocol: ...
 
     def cancel(self, key: bytes) -> bool: ...
+
+    async def try_plan(self, sample: Sample) -> bool: ...
 
     async def stop(self) -> None: ...
 

@@ -29,7 +29,7 @@ class RowPlanWriter(ExpressionWriter):
         if isinstance(select, SetOperation):
             branches = [self.describe(one) | {"Parent Relationship": "Member"} for one in select.branches]
             node = make_node("Append", *branches)
-            return node | {"Plan Rows": sum(one.get("Plan Rows", 1) for one in branches)}
+            return node | {"Plan Rows": sum(int(one.get("Plan Rows", 1)) for one in branches)}
         assert isinstance(select, Select), "DuckDB runs the other queries"
         plan, groups = self._planner.plan(select), select.groups
         self._merged.update(plan.merged)

@@ -98,7 +98,7 @@ class MirrorDatabase:
         self._database = ctx.database
         self._shown_name = ctx.database or MAINTENANCE_DATABASE
         self._read_position = read_position
-        self._is_private, self._is_complete = is_private, is_complete
+        self.is_private, self._is_complete = is_private, is_complete
         self._contents = Contents((ctx.user.user, ctx.user.host), template.session_names)
         #: The definitions, with the privileges and schemas for which they are valid.
         self._relations: tuple[object, Relations] | None = None
@@ -140,7 +140,7 @@ class MirrorDatabase:
             yield self._schema
 
     def _get_catalog(self, ctx: SessionContext) -> Catalog:
-        return self._services.engine.catalog_of(ctx) if self._is_private else self._services.engine.catalog
+        return self._services.engine.catalog_of(ctx) if self.is_private else self._services.engine.catalog
 
     @property
     def sequences(self) -> Mapping[int, Table | PostgresqlObject]:

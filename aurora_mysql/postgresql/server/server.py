@@ -19,6 +19,7 @@ from aurora_mysql.postgresql.server.authentication import authenticate
 from aurora_mysql.postgresql.server.channel import Channel
 from aurora_mysql.postgresql.server.connection import Connection
 from aurora_mysql.postgresql.server.mirror_keeper import MirrorKeeper
+from aurora_mysql.postgresql.server.shape_planner import ShapePlanner
 from aurora_mysql.postgresql.server.startup import CancelRequest, LoginRequest, read_request
 from aurora_mysql.postgresql.session.cache import StatementCache
 from aurora_mysql.postgresql.session.functions import SessionCaller
@@ -28,6 +29,7 @@ from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.serial_order import SerialOrder
 from aurora_mysql.postgresql.session.session import ClientSession, Shared
 from aurora_mysql.postgresql.session.settings import prepare_startup
+from aurora_mysql.postgresql.statement import Client
 from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS
 from aurora_mysql.session.mysql.server import SqlServer
@@ -36,6 +38,7 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.session_parts import ClientInfo
+from aurora_mysql.sql.context.shape_list import Sample
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.util.addresses import get_local_port, unmapped_host
 
@@ -61,6 +64,7 @@ class PostgresqlServer:
         self._cache, self._hub = StatementCache(), NotificationHub()
         self._serial_order = SerialOrder()
         self._native_caches = NativeCaches(self._services)
+        self._shape_planner = ShapePlanner(executor, self._open_session, self._native_caches)
         executor.engine.native.core.keep_key_changes()
         self._tasks: set[asyncio.Task[None]] = set()
         #: The clients that have not logged in, oldest first.
@@ -77,10 +81,14 @@ class PostgresqlServer:
             ctx.interrupt(whole_connection=False)
         return ctx is not None
 
+    async def try_plan(self, sample: Sample) -> bool:
+        return await self._shape_planner.try_plan(sample)
+
     async def stop(self) -> None:
         """Stop the mirror. The SQL server has already ended the sessions."""
         for channel in self._logins:
             channel.close()
+        await self._shape_planner.stop()
         await self._mirror.stop()
 
     def _accept(self, proxied: ProxiedClient | None, channel: Channel) -> None:
@@ -173,7 +181,7 @@ class PostgresqlServer:
         return connection
 
     async def _open_session(
-        self, channel: Channel, ctx: SessionContext, request: LoginRequest, cleanup: AsyncExitStack
+        self, client: Client, ctx: SessionContext, request: LoginRequest, cleanup: AsyncExitStack
     ) -> ClientSession:
         await self._select_database(ctx, request.database)
         databases = await self._mirror.get_databases()
@@ -185,7 +193,7 @@ class PostgresqlServer:
         session = ClientSession(
             self._executor,
             ctx,
-            channel,
+            client,
             mirror,
             database,
             Shared(databases, self._cache, self._hub, self._serial_order),

@@ -15,6 +15,7 @@ from aurora_mysql.postgresql.session.code_variables import Template
 from aurora_mysql.postgresql.session.schema_change import has_same_write_rules, list_kept_relations
 from aurora_mysql.postgresql.statement import Plan, Statement
 from aurora_mysql.postgresql.tree import SELECT
+from aurora_mysql.sql.context.shape_list import Shape
 from aurora_mysql.sql.context.statement_record import StatementShape
 
 MAX_CACHE_BYTES = 64 << 20
@@ -52,6 +53,8 @@ class CachedStatement:
     declared_types: tuple[int, ...] = ()
     settings_key: str = ""
     executions: int = 0
+    #: The entry for the instance's list of shapes, from the first execution on.
+    listed: Shape | None = None
 
     @property
     def reads_tables(self) -> bool:

@@ -39,6 +39,7 @@ from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.serial_order import SerialOrder
 from aurora_mysql.postgresql.session.settings import Settings, write_settings
+from aurora_mysql.postgresql.session.shape_recorder import record_shape
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.postgresql.statement import (
     Client,
@@ -179,7 +180,7 @@ class ClientSession:
                 entry = await self.analyser.look_up(text, tuple(param_types))
                 # The unit in CAST('1' AS interval hour) applies only to a literal.
                 is_same = entry.statement.tree is not None and types.INTERVAL not in entry.statement.param_types
-                if is_same and isinstance(plan := await self._find_plan(entry), RowPlan) and plan.is_short:
+                if is_same and isinstance(plan := await self.find_plan(entry), RowPlan) and plan.is_short:
                     return entry, params
             except PgError as error:
                 # A parameter is not valid everywhere. The client's own text decides whether there is an error.
@@ -263,6 +264,8 @@ class ClientSession:
                 statement, params = await show_old_rows(self, statement, params)
                 return await (await self.plan(statement)).run(self, params, formats)
             entry.plan = entry.plan or await self.plan(statement)
+            if statement.tree is not None and not self.database.is_private:
+                record_shape(self.executor.services.shapes, self.ctx, self.settings, entry)
             return await entry.plan.run(self, params, formats)
         if statement.tree is not None:
             return await self._run_without_tables(entry, params, formats)
@@ -300,7 +303,7 @@ class ClientSession:
     async def _plan_parts(self, statement: Statement) -> Plan | None:
         return plan_substatement(statement, await load_builtins(self.mirror, statement.schema.added))
 
-    async def _find_plan(self, entry: CachedStatement) -> Plan | None:
+    async def find_plan(self, entry: CachedStatement) -> Plan | None:
         """Return the plan of a query or a write. A query without tables has one only if it doesn't need the mirror."""
         if entry.reads_tables:
             entry.plan = entry.plan or await self.plan(entry.statement)
@@ -312,7 +315,7 @@ class ClientSession:
     async def _run_without_tables(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         if self.transaction.keeps_snapshot:
             await self.transaction.enter_engine()  # the first query fixes the snapshot, whatever it reads
-        query = plan.rows if isinstance(plan := await self._find_plan(entry), QueryPlan) else None
+        query = plan.rows if isinstance(plan := await self.find_plan(entry), QueryPlan) else None
         if query is not None and (rows := await query.encode(self, params, formats)) is not None:
             return Outcome("SELECT", rows)
         changes_own = entry.changes_settings and not self.mirrors.is_in_code

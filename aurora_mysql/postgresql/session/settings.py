@@ -112,6 +112,10 @@ class Settings(dict[str, str]):
         lock_timeout_s = math.ceil(self.lock_timeout_s)
         self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
 
+    def list_for_analysis(self) -> tuple[tuple[str, str], ...]:
+        """Return the settings that make up the `cache_key`."""
+        return tuple((name, self[name]) for name in _ANALYSIS)
+
     def export(self) -> dict[str, str]:
         """Return the settings that affect analysis and results, for another connection."""
         return {name: self[name] for name in _COPIED} | self._custom

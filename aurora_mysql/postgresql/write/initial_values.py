@@ -14,7 +14,7 @@ from aurora_mysql.postgresql.mirror.column_types import get_base_name, get_type_
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.late_calls import calls_volatile_code
 from aurora_mysql.postgresql.rows.expressions import Scope
-from aurora_mysql.postgresql.rows.results import decode_texts, read_all
+from aurora_mysql.postgresql.rows.results import decode_texts, open_batches
 from aurora_mysql.postgresql.rows.storage import write_assignment_cast
 from aurora_mysql.postgresql.statement import Session, Statement
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
@@ -61,5 +61,6 @@ async def compute_initial_values(
     values = {}
     for at, sql in queries.items():
         outcome = await session.execute(await session.analyse(sql, statement.param_types), params, [TEXT])
-        ((values[at],),) = decode_texts(await read_all(session, outcome))
+        async with open_batches(outcome) as batches:
+            ((values[at],),) = [row async for batch in batches for row in decode_texts(batch)]
     return values

@@ -41,6 +41,8 @@ class SessionKind(NamedTuple):
     variables: tuple[tuple[str, str | int | None], ...]
     deprecates_eof: bool
     reads_lock: bool
+    #: The `variables` are then PostgreSQL's settings, and the `types` of a sample are object ids.
+    is_postgresql: bool = False
 
 
 class Sample(NamedTuple):

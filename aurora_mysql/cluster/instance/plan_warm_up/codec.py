@@ -33,6 +33,7 @@ class _ShapeDocument(TypedDict):
     variables: tuple[tuple[str, str | int | None], ...]
     deprecates_eof: bool
     reads_lock: bool
+    is_postgresql: bool
     sql: str
     execution: bytes
     types: tuple[int, ...]
@@ -80,6 +81,7 @@ def _to_document(shape: Shape) -> _ShapeDocument:
         "variables": sample.session.variables,
         "deprecates_eof": sample.session.deprecates_eof,
         "reads_lock": sample.session.reads_lock,
+        "is_postgresql": sample.session.is_postgresql,
         "sql": sample.sql,
         "execution": sample.execution,
         "types": sample.types,
@@ -98,6 +100,7 @@ def _from_document(stored: _ShapeDocument, sessions: dict[SessionKind, SessionKi
         stored["variables"],
         stored["deprecates_eof"],
         stored["reads_lock"],
+        stored.get("is_postgresql", False),
     )
     sample = Sample(
         sessions.setdefault(session, session),

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
-from aurora_mysql.session.mysql.shape_planner import ShapePlanner
-from aurora_mysql.sql.context.shape_list import Shape
+from aurora_mysql.sql.context.shape_list import Sample, Shape
 from aurora_mysql.sql.executor.executor import Executor
 
 #: A shape that has not recurred waits until no shape has been added and no plan discarded for this long.
@@ -26,9 +25,14 @@ _MIN_PAUSE_S = 0.002
 class WarmUpScheduler:
     """Plans one shape at a time, those with the highest rank first. It belongs to the event loop."""
 
-    def __init__(self, executor: Executor, planner: ShapePlanner, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        executor: Executor,
+        try_plan: Callable[[Sample], Awaitable[bool]],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
         self._executor = executor
-        self._planner = planner
+        self._try_plan = try_plan
         self._clock = clock
         self._services = executor.services
         self._shapes = executor.services.shapes
@@ -75,7 +79,7 @@ class WarmUpScheduler:
         generation = self._shapes.generation
         activity = self._read_activity()
         began_s = self._read_cpu_time_s()
-        if self._executor.planning.memory.has_room and not await self._planner.try_plan(shape.sample):
+        if self._executor.planning.memory.has_room and not await self._try_plan(shape.sample):
             self._shapes.remove(shape)
         shape.generation = generation
         spent_s = self._read_cpu_time_s() - began_s

@@ -10,7 +10,9 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.plan_warm_up.exchange import ShapeExchange, add_in_slices
 from aurora_mysql.cluster.instance.plan_warm_up.scheduler import WarmUpScheduler
 from aurora_mysql.cluster.instance.plan_warm_up.shape_file import ShapeFile
+from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.session.mysql.shape_planner import ShapePlanner
+from aurora_mysql.sql.context.shape_list import Sample
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.util.timers import sleep_aligned
 from replicas.store_transfer import Peer
@@ -30,13 +32,21 @@ _STOP_TIMEOUT_S = 3.0
 class PlanWarmUp:
     """Belongs to the event loop. It opens no session, so it never keeps a cluster from pausing."""
 
-    def __init__(self, instance: InstanceContext, executor: Executor, list_peers: Callable[[], Sequence[Peer]]) -> None:
+    def __init__(
+        self,
+        instance: InstanceContext,
+        executor: Executor,
+        list_peers: Callable[[], Sequence[Peer]],
+        postgresql: PostgresqlEndpoint | None,
+    ) -> None:
         self._instance = instance
         self._services = executor.services
         self._shapes = executor.services.shapes
         self._list_peers = list_peers
         self._file = ShapeFile(instance.directory.instance(instance.spec.id), instance.root)
-        self._scheduler = WarmUpScheduler(executor, ShapePlanner(executor))
+        self._planner = ShapePlanner(executor)
+        self._postgresql = postgresql
+        self._scheduler = WarmUpScheduler(executor, self._try_plan)
         self.exchange = ShapeExchange(executor.services, instance.directory.token(), instance.root)
         self._saved_revision = 0
         #: The writer that this instance has last followed.
@@ -66,6 +76,10 @@ class PlanWarmUp:
                 await self._save_if_changed()
         except TimeoutError:
             log.warning("stopping before the list of statement shapes is stored")
+
+    async def _try_plan(self, sample: Sample) -> bool:
+        planner = self._postgresql if sample.session.is_postgresql else self._planner
+        return planner is not None and await planner.try_plan(sample)
 
     async def _plan(self) -> None:
         # Until it accepts clients, the instance may lack the tables of some shapes.

@@ -60,7 +60,9 @@ class Node:
         for sql in SCHEMA:
             query(self.admin, sql)
         executor = server.services.run_inner
-        self.scheduler = server.call(lambda: WarmUpScheduler(executor, ShapePlanner(executor), lambda: self.now_s))
+        self.scheduler = server.call(
+            lambda: WarmUpScheduler(executor, ShapePlanner(executor).try_plan, lambda: self.now_s)
+        )
 
     def learn(self, other):
         shapes = decode_shapes(encode_shapes(other.shapes, None), None)
