@@ -26,6 +26,23 @@ def translate_rows(scope: SqlScope) -> str:
     return (f" FROM {', '.join(items)}" if items else "") + condition
 
 
+def find_leading_array(scope: SqlScope) -> int:
+    """Return the range table index of a call of unnest() with which the outermost query's join begins, or 0.
+
+    Applications pass batches in this way, and expect their rows to get serial ids in the order of the array.
+    """
+    items = (scope.query.get("jointree") or {}).get("fromlist")
+    is_outermost = scope.parent is not None and scope.parent.parent is None
+    if not is_outermost or not items or (len(items) == 1 and "larg" not in items[0]):
+        return 0
+    first = items[0]
+    while "larg" in first:
+        first = first["larg"]
+    calls = [one["funcexpr"] for one in scope.get_entry(first["rtindex"]).get("functions") or ()]
+    functions = [scope.translation.builtins.functions.get(call.get("funcid", 0)) for call in calls]
+    return int(first["rtindex"]) if functions and all(one and one.name == "unnest" for one in functions) else 0
+
+
 def _translate_item(scope: SqlScope, node: Node) -> str:
     if node["node"] == "JOINEXPR":
         left, right = _translate_item(scope, node["larg"]), _translate_item(scope, node["rarg"])
@@ -37,6 +54,9 @@ def _translate_item(scope: SqlScope, node: Node) -> str:
         return translate_relation(scope, index, entry)
     # DuckDB recognizes a lateral reference without the keyword.
     subquery = _translate_entry(scope, entry)
+    if index == find_leading_array(scope):
+        numbered = f"(SELECT *, row_number() OVER () AS c{len(subquery.columns)} FROM {subquery.sql})"
+        subquery = Subquery(numbered, subquery.columns, [" ASC"])
     if not any(node.get("varattno") == 0 for node in walk(scope.query)):
         return _add_columns(scope, index, subquery.bind(scope.translation))
     select = subquery._replace(sql=f"(SELECT *, true AS is_present FROM {subquery.sql})").bind(scope.translation)

@@ -14,7 +14,7 @@ from aurora_mysql.postgresql.paging import is_grouped
 from aurora_mysql.postgresql.translate import aggregates, conditions, expressions, subqueries
 from aurora_mysql.postgresql.translate.comparisons import format_order, list_sort_keys, make_equality_key
 from aurora_mysql.postgresql.translate.context import Translation
-from aurora_mysql.postgresql.translate.from_clause import translate_rows
+from aurora_mysql.postgresql.translate.from_clause import find_leading_array, translate_rows
 from aurora_mysql.postgresql.translate.scope import Handler, Projection, Select, SqlScope
 from aurora_mysql.postgresql.translate.set_functions import translate_any_function
 from aurora_mysql.postgresql.translate.set_operations import translate_ctes
@@ -63,6 +63,8 @@ def translate_query(parent: SqlScope, query: Node) -> Select:
     if not any(query.get(field) for field in ("distinctClause", "sortClause", "limitCount", "limitOffset")):
         inherited = () if scope.grouping or query.get("hasTargetSRFs") else scope.input_order
         order = ties or [(projection.add_sql(key), direction) for key, direction in inherited]
+        if order and find_leading_array(scope):
+            return _add_step(scope, Select(projection.to_source(clauses), columns, order), format_order(order), prefix)
         return Select(projection.to_source(clauses, prefix), columns, order)
     order = list_sort_keys(scope.translation, _list_sort_clauses(query), keys)
     select = Select(projection.to_source(clauses), columns, order + ties)

@@ -59,3 +59,10 @@ SELECT id FROM a WHERE id NOT IN (SELECT id FROM b WHERE b.s = a.s UNION ALL SEL
 WITH w AS (SELECT id FROM a) SELECT EXISTS (TABLE w UNION ALL TABLE w), (SELECT count(*) FROM (TABLE w UNION ALL TABLE w) u);
 SELECT (SELECT id FROM a UNION ALL SELECT id FROM b); SELECT FROM a UNION ALL SELECT FROM b;
 UPDATE a SET n = 0 WHERE id IN (SELECT id FROM b UNION ALL SELECT 2) RETURNING n; DELETE FROM b USING (SELECT 1 k UNION ALL SELECT 1) u WHERE id = k;
+--- a batch in an array keeps its order through a join
+CREATE TABLE task (id int PRIMARY KEY, name text UNIQUE); INSERT INTO task SELECT g, chr(96 + g) FROM generate_series(1, 5) g;
+CREATE TABLE job (id serial PRIMARY KEY, n int);
+INSERT INTO job (n) SELECT s.n FROM unnest(ARRAY['a', 'a', 'a'], ARRAY[7, 8, 9]) s (name, n) JOIN task ON task.name = s.name;
+SELECT * FROM job ORDER BY id;
+SELECT array_agg(x), count(s) FROM unnest(ARRAY[2, 2]) WITH ORDINALITY s (x, at) JOIN task ON id = x;
+WITH w AS (TABLE task) SELECT s, w.name FROM unnest(ARRAY[3]) WITH ORDINALITY s, w WHERE id = s.s;
