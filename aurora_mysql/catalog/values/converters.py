@@ -169,7 +169,7 @@ def _round_seconds(value: object) -> object:
     return round_time(value, 0) if isinstance(value, dt.timedelta) else value
 
 
-def _round_number(number: Decimal | float) -> int:
+def round_number(number: Decimal | float) -> int:
     return int(number.to_integral_value(ROUND_HALF_UP)) if isinstance(number, Decimal) else round(number)
 
 
@@ -184,7 +184,7 @@ def _integer_converter(column: Column, strict: bool, dates: DateRules) -> Conver
             return 0
         if dates.truncates_fractions and isinstance(value, dt.datetime | dt.timedelta):
             value = truncate_fraction(value, 0)
-        number = _round_number(clamp_number(_to_number(_round_seconds(value), "integer", reporter, row, warn)))
+        number = round_number(clamp_number(_to_number(_round_seconds(value), "integer", reporter, row, warn)))
         if low <= number <= high:
             return number
         reporter.out_of_range(row, warn)
@@ -326,7 +326,7 @@ def year_converter(column: Column, strict: bool, get_year: Callable[[dt.timedelt
         elif isinstance(value, dt.timedelta) and get_year is not None:
             value = get_year(value)
         exact = clamp_number(_to_number(value, "integer", reporter, row, warn))
-        number = int(exact) if get_year is None or isinstance(exact, float) else _round_number(exact)
+        number = int(exact) if get_year is None or isinstance(exact, float) else round_number(exact)
         if text and number == 0 and len(digits := to_text(value).strip(string.whitespace)) < 4 and "0" in digits:
             return 2000
         if 0 < number < 100:

@@ -27,6 +27,7 @@ Account = tuple[str, str]
 #: The account of the manager's own statements. It has all privileges and is not in the catalog. No stored account can
 #: share its cached privilege checks, because stored hosts are in lower case.
 INTERNAL_USER = User("rdsadmin", "INTERNAL")
+_ROW_PRIVILEGES = ("SELECT", "INSERT", "UPDATE", "DELETE")
 _INTERNAL_ACCOUNTS = frozenset(((INTERNAL_USER.user, INTERNAL_USER.host),))
 _INTERNAL_GRANTS = (Grant(INTERNAL_USER.user, INTERNAL_USER.host, "", "", frozenset((ALL,)), True),)
 #: Table-level privileges. The database level adds the next set; all others are global only.
@@ -322,14 +323,9 @@ def _find_privilege_error(
     unmet = [one for one in required if one[1] == INTERNAL_DATABASE or not has_privilege(catalog, accounts, *one)]
     for privilege, database, table in required:
         # Without policies, PostgreSQL's row-level security leaves the rows to the table's owner.
-        stored = (
-            catalog.tables.get((database, table)) if privilege in ("SELECT", "INSERT", "UPDATE", "DELETE") else None
-        )
-        if (
-            stored
-            and stored.postgresql.has_row_security
-            and not has_privilege(catalog, accounts, "ALTER", database, table)
-        ):
+        stored = catalog.tables.get((database, table))
+        is_guarded = stored and stored.postgresql.has_row_security and privilege in _ROW_PRIVILEGES
+        if is_guarded and not has_privilege(catalog, accounts, "ALTER", database, table):
             return mysql_error(ER.TABLEACCESS_DENIED_ERROR, privilege, user, host, table)
     for need in sorted(unmet, key=lambda need: _order(need, needs)):
         privilege, database, table = need

@@ -15,6 +15,7 @@ from aurora_mysql.sql.bind.scope import split_name
 from aurora_mysql.sql.bound_tree.query_base import OutputColumn
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH, ColumnNameTemplate, Spelling
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.select_spans import item_spans
@@ -163,9 +164,7 @@ def _has_value(token: Token, value: Value) -> bool:
 
 def named_part(item: exp.Expression) -> exp.Expression:
     """Strip parentheses around a column or literal, which don't affect its name: ``DISTINCT(a)`` is named ``a``."""
-    inner = item
-    while isinstance(inner, exp.Paren):
-        inner = inner.this
+    inner = unwrap_scalar(item)
     if inner is item:
         return item
     is_call = isinstance(inner, exp.Column) and not inner.table and inner.name.upper() in BARE_FUNCTIONS

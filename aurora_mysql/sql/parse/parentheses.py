@@ -9,8 +9,7 @@ _CLAUSES = ("alias", "order", "limit", "offset")
 
 def row_items(node: exp.Expression) -> list[exp.Expression] | None:
     """Return the items of a row constructor, or None for a scalar."""
-    while isinstance(node, exp.Paren):
-        node = node.this
+    node = unwrap_scalar(node)
     is_row = isinstance(node, exp.Tuple) or (isinstance(node, exp.Anonymous) and str(node.this).lower() == "row")
     return list(node.expressions) if is_row else None
 

@@ -6,8 +6,9 @@ import base64
 import datetime as dt
 import math
 import re
-from decimal import ROUND_HALF_UP, Decimal
+from decimal import Decimal
 
+from aurora_mysql.catalog.values.converters import round_number
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, json_number_text, parse_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
 from aurora_mysql.catalog.values.text_format import format_time
@@ -51,14 +52,10 @@ def cast_bytes(data: bytes, type_name: str) -> str:
         return dump_bytes(type_name, data)
 
 
-def _round(number: int | float | Decimal) -> int:
-    return int(number.to_integral_value(ROUND_HALF_UP)) if isinstance(number, Decimal) else round(number)
-
-
 def round_json_number(document: str) -> str:
     """Return the string that is read as a value's integer. A number is rounded, but a string keeps its characters."""
     value = loads(document)
-    return str(_round(value)) if isinstance(value, float | Decimal) else json_number_text(document)
+    return str(round_number(value)) if isinstance(value, float | Decimal) else json_number_text(document)
 
 
 def find_equal_integer(document: str) -> int | Decimal:
@@ -83,7 +80,7 @@ def convert_returned(document: str, target: str, whole_digits: int) -> str | Non
     if target == "int" and isinstance(value, float) and value <= -(2**63):  # a smaller integer is parsed as this DOUBLE
         return None
     if target in _RANGES:
-        return str(number) if (number := _round(value)) == 0 or number in _RANGES[target] else None
+        return str(number) if (number := round_number(value)) == 0 or number in _RANGES[target] else None
     if target == "decimal":
         exact = Decimal(repr(value) if isinstance(value, float) else value)
         return f"{exact:f}" if exact.copy_abs() < 10**whole_digits else None

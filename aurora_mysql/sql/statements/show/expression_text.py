@@ -22,6 +22,7 @@ from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
 from aurora_mysql.sql.parse.grammar.operators import NODES, NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.grammar.statements import check_expression
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.type_rules import types
@@ -95,11 +96,11 @@ class Printer:
 
     def filter(self, node: exp.Expression) -> str:
         """Format the condition of WHERE, ON or HAVING, in which NULL has the effect of false."""
-        node = _unwrap(node)
+        node = unwrap_scalar(node)
         if isinstance(node, exp.And):
             return "(" + " and ".join(map(self.filter, _flatten(node, exp.And))) + ")"
         if isinstance(node, exp.Not) and _tests_subquery(node.this):
-            return f"{self.expr(_unwrap(node.this))} is false"
+            return f"{self.expr(unwrap_scalar(node.this))} is false"
         return _condition(self, node)
 
     def list(self, nodes: Sequence[exp.Expression]) -> str:
@@ -128,23 +129,17 @@ def _is_condition(node: exp.Expression) -> bool:
 
 def _condition(p: Printer, node: exp.Expression) -> str:
     """Format the operand of a logical operator. MySQL turns any other value into a comparison with 0."""
-    return p.expr(node) if _is_condition(_unwrap(node)) else f"(0 <> {p.expr(node)})"
-
-
-def _unwrap(node: exp.Expression) -> exp.Expression:
-    while isinstance(node, exp.Paren):
-        node = node.this
-    return node
+    return p.expr(node) if _is_condition(unwrap_scalar(node)) else f"(0 <> {p.expr(node)})"
 
 
 def _tests_subquery(node: exp.Expression) -> bool:
-    node = _unwrap(node)
+    node = unwrap_scalar(node)
     return isinstance(node, exp.Exists) or (isinstance(node, exp.In) and node.args.get("query") is not None)
 
 
 def _paren(p: Printer, node: exp.Paren) -> str:
     """Format the content. A comparison with a subquery has no parentheses of its own, which an operator may need."""
-    inner = _unwrap(node.this.this) if isinstance(node.this, exp.Not) else node.this
+    inner = unwrap_scalar(node.this.this) if isinstance(node.this, exp.Not) else node.this
     is_open = inner.args.get("query") is not None or isinstance(inner.args.get("expression"), exp.All | exp.Any)
     is_operand = isinstance(node.parent, exp.Binary | exp.Predicate | exp.Paren) and not isinstance(
         node.parent, exp.Connector
@@ -167,7 +162,7 @@ def _connector(p: Printer, node: exp.And | exp.Or) -> str:
 
 def _flatten(node: exp.Expression, kind: type[exp.Expression]) -> Iterator[exp.Expression]:
     for side in (node.this, node.expression):
-        unwrapped = _unwrap(side)
+        unwrapped = unwrap_scalar(side)
         if isinstance(unwrapped, kind):
             yield from _flatten(unwrapped, kind)
         else:
@@ -176,7 +171,7 @@ def _flatten(node: exp.Expression, kind: type[exp.Expression]) -> Iterator[exp.E
 
 def _negation(p: Printer, node: exp.Expression) -> str:
     """Format ``NOT node``, which MySQL rewrites without the NOT where it can."""
-    inner = _unwrap(node)
+    inner = unwrap_scalar(node)
     if not _is_condition(inner):
         return f"(0 = {p.expr(inner)})"
     if isinstance(inner, exp.Not):
