@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, contextmanager
+from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import NamedTuple, Protocol, TypedDict, Unpack, runtime_checkable
@@ -142,8 +142,8 @@ class Batch:
 
     def check(self, row_count: int) -> None:
         if self.is_table_used and row_count > 1:
-            feature = "a volatile function that uses the target, in a write with a query, a join or a subquery,"
-            raise unsupported(feature, "Declare the function STABLE, make it a default, or write one row at a time.")
+            feature = "a volatile function that uses the target, beside a query, a join or a stable function,"
+            raise unsupported(feature, "Write one row at a time, or declare the function STABLE if it only reads.")
 
 
 @dataclass
@@ -204,6 +204,13 @@ def change_write_context(session: Session, **changes: Unpack[_Changes]) -> Itera
         yield
     finally:
         session.write_context = outer
+
+
+@contextmanager
+def watch_batch(session: Session, table: Table, *, is_needed: bool) -> Iterator[Batch]:
+    batch = Batch(table)
+    with change_write_context(session, batch=batch) if is_needed else nullcontext():
+        yield batch
 
 
 class DeferredTrigger(NamedTuple):

@@ -160,8 +160,14 @@ def test_client_gets_only_the_messages_of_its_level(pg, level, expected):
 
 def test_a_batch_refuses_a_function_that_expects_its_earlier_rows(pg):
     pg.execute("""CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2);
-        CREATE FUNCTION following() RETURNS int LANGUAGE sql AS 'SELECT max(n) + 1 FROM t'""")
-    for sql in ("INSERT INTO t SELECT following() FROM t", "UPDATE t SET n = following() WHERE n IN (TABLE t)"):
+        CREATE FUNCTION following() RETURNS int LANGUAGE sql AS 'SELECT max(n) + 1 FROM t';
+        CREATE FUNCTION least_n() RETURNS int STABLE LANGUAGE sql AS 'SELECT min(n) FROM t'""")
+    for sql in (
+        "INSERT INTO t SELECT following() FROM t",
+        "UPDATE t SET n = following() WHERE n IN (TABLE t)",
+        "UPDATE t SET n = following() + least_n()",
+        "INSERT INTO t VALUES (following()), (least_n())",
+    ):
         assert run_statement(pg, sql) == "0A000", sql
     assert pg.execute("SELECT sum(n) FROM t").fetchall() == [(3,)]
 

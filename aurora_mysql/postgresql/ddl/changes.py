@@ -45,7 +45,7 @@ from aurora_mysql.postgresql.mirror.schema import MirrorSchema, Relation
 from aurora_mysql.postgresql.rows.storage import describe_long_key, write_assignment_cast
 from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.postgresql.statement import Session
-from aurora_mysql.postgresql.write.defaults import may_call_code
+from aurora_mysql.postgresql.write.defaults import list_called_code
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.statements.show.create_statements import column_line
@@ -313,7 +313,7 @@ class TableChange:
         if new.is_generated or new.identity:
             return _declare(_set_identity(column, new), new, "")
         column, computed = convert_default(column, new)
-        if computed and may_call_code(self._schema, computed):
+        if computed and list_called_code(self._schema, computed):
             self.computed_defaults[new.name] = write_assignment_cast(computed, new.type_name, new.base_name)
         if (computed and column.default is None) or new.base_name not in (new.type_name, "enum"):
             self.rewritten_rows.append("true")

@@ -122,7 +122,7 @@ def write_outline(tokens: Sequence[Token]) -> str:
 def _check_actions(form: Form, head: str, actions: Sequence[Sequence[Token]], role: str) -> None:
     texts = [form.sql[action[0].start : action[-1].end] for action in actions]
     added = set()
-    #: The column of each action that changes something other than a type, by the action's position.
+    #: The column of each action that neither changes a type nor drops something, by the action's position.
     altered: dict[int, str] = {}
     restarts = []
     for at, action in enumerate(actions):
@@ -131,7 +131,7 @@ def _check_actions(form: Form, head: str, actions: Sequence[Sequence[Token]], ro
             added.add(action[match[0].count(" ") - 1].name)
         elif (match := _ALTER_COLUMN.match(outline)) and _COLUMN_ACTION.match(outline, match.end()):
             column, *rest = action[match[0].count(" ") - 1 :]
-            if not outline.startswith(("TYPE ", "SET DATA "), match.end()):
+            if not outline.startswith(("TYPE ", "SET DATA ", "DROP "), match.end()):
                 altered[at] = column.name
             if len(split_tokens(rest, "RESTART")) > 1:
                 restarts.append(at)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import aclosing
 from typing import Any, Self
 
 from aurora_mysql.engine.transaction.write_input import RowCollector, read_batches
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.mirror.builtins import Builtins
+from aurora_mysql.postgresql.mirror.builtins import Builtins, Function
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.evaluator import Evaluator, make_input
 from aurora_mysql.postgresql.query.runner import Query
@@ -86,15 +86,26 @@ class LateCalls:
                 return
 
 
+def list_functions(root: object, builtins: Builtins) -> Iterator[Function]:
+    """Yield the function of each call and operator in an expression."""
+    return filter(
+        None, (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
+    )
+
+
 def may_use_tables(root: object, builtins: Builtins) -> bool:
-    functions = (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
-    return any(function is not None and function.may_use_tables for function in functions)
+    return any(one.may_use_tables for one in list_functions(root, builtins))
 
 
 def calls_volatile_code(root: object, builtins: Builtins) -> bool:
     """Return True if an expression calls a function that may write, and that sees the rows of its own statement."""
-    functions = (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
-    return any(function is not None and function.may_use_tables and function.is_volatile for function in functions)
+    return any(one.may_use_tables and one.is_volatile for one in list_functions(root, builtins))
+
+
+def reads_earlier_state(root: object, builtins: Builtins) -> bool:
+    """Return True if an expression has a subquery or a stable function, which must not see its statement's rows."""
+    is_stable = any(one.may_use_tables and not one.is_volatile for one in list_functions(root, builtins))
+    return is_stable or any(node["node"] == "SUBLINK" for node in walk(root))
 
 
 def calls_effects(root: object, builtins: Builtins) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from contextlib import nullcontext
 from functools import partial
 from operator import itemgetter
 
@@ -11,11 +10,11 @@ from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql.mirror.connection import Parameters
-from aurora_mysql.postgresql.query.late_calls import calls_volatile_code
+from aurora_mysql.postgresql.query.late_calls import calls_volatile_code, reads_earlier_state
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import Expressions, map_rows
 from aurora_mysql.postgresql.rows.results import encode_returning
-from aurora_mysql.postgresql.statement import Batch, Outcome, Session, change_write_context
+from aurora_mysql.postgresql.statement import Outcome, Session, watch_batch
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import UPDATE, is_row_independent
 from aurora_mysql.postgresql.write.command import build_change
@@ -44,6 +43,7 @@ class ChangePlan:
         reads_other_rows = tree["hasSubLinks"] or len(tree["rtable"]) > 1
         self._values = None if reads_other_rows else Expressions(scope, nodes)
         self._calls_code = calls_volatile_code(nodes, scope.builtins)
+        self._is_row_wise = self._calls_code and not reads_earlier_state(nodes, scope.builtins)
         self._constants = Expressions(scope, list(filter(is_row_independent, nodes)))
         returned = [entry["expr"] for entry in tree["returningList"] or ()]
         joined = {
@@ -76,8 +76,7 @@ class ChangePlan:
 
     async def _find(self, session: Session, params: Parameters, events: EventRun, tx: Transaction) -> WriteInput:
         """Return the locked matches, without the rows that an earlier part of the statement has written."""
-        watched = Batch(self._target.table)
-        with change_write_context(session, batch=watched) if self._calls_code else nullcontext():
+        with watch_batch(session, self._target.table, is_needed=self._calls_code) as watched:
             matches = await self._finder.find_and_lock(session, tx, params)
         watched.check(len(matches) if self._values is None else 0)
         await events.begin()
@@ -100,12 +99,15 @@ class ChangePlan:
         writer = RowWriter(target.get_plan(), session.ctx, tx)
         # The cascades or triggers of one row may change a later one.
         may_change = len(matches) > 1 and (target.is_referenced or target.triggers) and not events.has_row_triggers
+        is_batch = self._calls_code and not self._is_row_wise
         count, returned = 0, RowCollector(tx.engine)
         async for batch in self._split(matches):
             if self._values is None:
                 values = await map_rows(session, lambda match: list(match[self._values_start :]), batch)
             else:
-                values = await self._values.evaluate(session, params, batch)
+                with watch_batch(session, target.table, is_needed=is_batch) as watched:
+                    values = await self._values.evaluate(session, params, batch)
+                watched.check(len(matches))
             for match, texts in zip(batch, values, strict=True):
                 old = self._get_current(tx, match) if may_change else match[: self._width]
                 if old and (self._calls_code or initial):
@@ -122,7 +124,7 @@ class ChangePlan:
     async def _split(self, matches: WriteInput) -> AsyncIterator[list[Row]]:
         """Yield the rows whose new values are computed together. A volatile function sees the earlier rows."""
         async for encoded in read_batches(matches):
-            for batch in [[match] for match in encoded] if self._calls_code else [list(encoded)]:
+            for batch in [[match] for match in encoded] if self._is_row_wise else [list(encoded)]:
                 yield batch
 
     async def _delete(

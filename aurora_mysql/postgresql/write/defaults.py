@@ -11,6 +11,7 @@ from aurora_mysql.postgresql.bind.functions import generate_uuid
 from aurora_mysql.postgresql.bind.scope import Binding
 from aurora_mysql.postgresql.bind.values import read_clock
 from aurora_mysql.postgresql.lexer import tokenize
+from aurora_mysql.postgresql.mirror.builtins import Function
 from aurora_mysql.postgresql.mirror.clock import pin_clock
 from aurora_mysql.postgresql.mirror.definitions import CURRENT_TIME, RANDOM_UUID
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
@@ -33,16 +34,15 @@ def has_own_default(codec: ColumnCodec) -> bool:
     return codec.column.auto_increment or bool(_get_expression(codec)) or _find_clock_type(codec) is not None
 
 
-def calls_code(schema: MirrorSchema, codec: ColumnCodec) -> bool:
-    """Return True if the default of a column may call a function that uses tables."""
-    return may_call_code(schema, _get_expression(codec))
+def list_called_code(schema: MirrorSchema, expression: str) -> list[Function]:
+    """Return the functions that use tables, and that an expression may call."""
+    names = {token.name for token in tokenize(expression)} if "(" in expression else ()
+    functions = schema.added.functions.values() if names else ()
+    return [one for one in functions if one.may_use_tables and one.name.partition(".")[2] in names]
 
 
-def may_call_code(schema: MirrorSchema, expression: str) -> bool:
-    if "(" not in expression:
-        return False
-    names = {one.name.partition(".")[2] for one in schema.added.functions.values() if one.may_use_tables}
-    return any(token.name in names for token in tokenize(expression))
+def list_default_code(schema: MirrorSchema, codec: ColumnCodec) -> list[Function]:
+    return list_called_code(schema, _get_expression(codec))
 
 
 def _get_expression(codec: ColumnCodec) -> str:

@@ -12,7 +12,7 @@ from aurora_mysql.postgresql.lexer import Token, split_tokens
 from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.column_types import get_base_name, get_type_name
 from aurora_mysql.postgresql.mirror.connection import Parameters
-from aurora_mysql.postgresql.query.late_calls import calls_volatile_code
+from aurora_mysql.postgresql.query.late_calls import calls_volatile_code, list_functions
 from aurora_mysql.postgresql.rows.expressions import Scope
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches
 from aurora_mysql.postgresql.rows.storage import write_assignment_cast
@@ -30,7 +30,7 @@ def plan_initial_values(scope: Scope, assignments: Assignments) -> dict[int, str
     queries = {}
     for at, (codec, node) in enumerate(zip(assignments.computed, assignments.nodes, strict=True)):
         tokens = items.get(codec.attribute.name)
-        is_called_once = not calls_volatile_code(_remove_subqueries(node), scope.builtins)
+        is_called_once = not any(one.is_volatile for one in list_functions(_remove_subqueries(node), scope.builtins))
         if tokens and is_called_once and calls_volatile_code(node, scope.builtins) and not any(find_outer_nodes(node)):
             text = sql[tokens[0].start : tokens[-1].end]
             value = write_assignment_cast(text, get_type_name(codec.column), get_base_name(codec.column))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from contextlib import nullcontext
 from functools import partial
 from itertools import compress
 from operator import itemgetter
@@ -17,12 +16,12 @@ from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.connection import Parameters
-from aurora_mysql.postgresql.query.late_calls import calls_volatile_code
+from aurora_mysql.postgresql.query.late_calls import calls_volatile_code, reads_earlier_state
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Expressions, map_rows
 from aurora_mysql.postgresql.rows.results import encode_returning, open_batches, split_rows, split_values
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
-from aurora_mysql.postgresql.statement import Batch, Outcome, Session, change_write_context
+from aurora_mysql.postgresql.statement import Outcome, Session, watch_batch
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.postgresql.write.command import build_insert
 from aurora_mysql.postgresql.write.conflict import OnConflict
@@ -61,11 +60,13 @@ class InsertPlan:
         readers = {key: itemgetter(key[1] - 1) for key in columns}
         #: The expressions of rows that are computed together. A volatile function sees the earlier rows.
         self._groups = [(Expressions(scope, nodes, readers), self._masks)]
-        if len(rows) > 1 and calls_volatile_code(nodes, scope.builtins):
+        is_volatile = len(rows) > 1 and calls_volatile_code(nodes, scope.builtins)
+        if is_volatile and not (target.has_stable_defaults or reads_earlier_state(nodes, scope.builtins)):
             pairs = zip(rows, self._masks, strict=True)
             self._groups = [(Expressions(scope, list(compress(row, mask))), [mask]) for row, mask in pairs]
         queries = [node for node in walk(source.get("subquery")) if node["node"] == "QUERY"]
-        self._is_batch = calls_volatile_code([[one["targetList"], one["jointree"]] for one in queries], scope.builtins)
+        clauses = [[one["targetList"], one["jointree"]] for one in queries]
+        self._is_batch = (is_volatile and len(self._groups) == 1) or calls_volatile_code(clauses, scope.builtins)
         self._rows, self.is_short = rows, len(scope.statement.sql) <= MAX_INLINE_CHARS
         self._on_conflict = OnConflict(target, tree["onConflict"]) if tree["onConflict"] else None
         returned = [entry["expr"] for entry in tree["returningList"] or ()]
@@ -90,7 +91,10 @@ class InsertPlan:
             await inserter.begin()
             compute = partial(_compute_rows, session, params, self._codecs)
             for group in self._groups if self._query is None else ():
-                await inserter.add_rows(await compute(*group, [()]))
+                with watch_batch(session, self._target.table, is_needed=self._is_batch) as watched:
+                    rows = await compute(*group, [()])
+                watched.check(len(rows))
+                await inserter.add_rows(rows)
             async for batch in read_batches(batches):
                 for messages in (part for (data,) in batch for part in split_rows(data)):
                     inputs = await map_rows(session, _decode_row, messages)
@@ -115,9 +119,8 @@ class InsertPlan:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
         query = await session.analyse(sql, self._statement.param_types)
         spool = create_spool(session.executor.services.engine)
-        watched = Batch(self._target.table)
         row_count = 0
-        with change_write_context(session, batch=watched) if self._is_batch else nullcontext():
+        with watch_batch(session, self._target.table, is_needed=self._is_batch) as watched:
             async with open_batches(await session.execute(query, params, [TEXT] * len(query.fields or ()))) as batches:
                 async for batch in batches:
                     row_count += batch.row_count

@@ -68,20 +68,25 @@ class Inserter(RowInserter):
     async def add_columns(self, columns: Sequence[Sequence[Value]], count: int) -> None:
         """Insert `count` rows, given as one sequence for each column."""
         await lock_table(self.tx, self._target.table, "IX")
-        # The function of a default sees the earlier rows.
-        batch_rows = 1 if self._calls_code(columns) else BATCH_ROWS
-        for start in range(0, count, batch_rows):
-            size = min(count - start, batch_rows)
+        for start in range(0, count, BATCH_ROWS):
+            size = min(count - start, BATCH_ROWS)
             batch = [list(values[start : start + size]) for values in columns]
             batch += [[DEFAULT] * size for _ in self._codecs[len(columns) :]]
-            for codec in self._target.generating_codecs:
-                await self._generate_defaults(codec, batch[self._codecs.index(codec)])
-            await self._insert(list(zip(*batch, strict=True)) or [()] * size)
+            volatile = [at for at in map(self._codecs.index, self._target.volatile_codecs) if DEFAULT in batch[at]]
+            for at in map(self._codecs.index, self._target.generating_codecs):
+                if at not in volatile:
+                    await self._generate_defaults(self._codecs[at], batch[at])
+            rows = list(zip(*batch, strict=True)) or [()] * size
+            await (self._insert_singly(rows, volatile) if volatile else self._insert(rows))
             check_postponed_size(self.ctx)
 
-    def _calls_code(self, columns: Sequence[Sequence[Value]]) -> bool:
-        positions = map(self._codecs.index, self._target.code_default_codecs)
-        return any(at >= len(columns) or DEFAULT in columns[at] for at in positions)
+    async def _insert_singly(self, rows: Sequence[Sequence[Value]], positions: Sequence[int]) -> None:
+        """Compute the defaults at `positions` only when the earlier rows are stored."""
+        for row in map(list, rows):
+            for at in positions:
+                if row[at] is DEFAULT:
+                    (row[at],) = await generate_defaults(self._session, self._target.table, self._codecs[at], 1)
+            await self._insert([row])
 
     async def add_rows(self, rows: Sequence[Sequence[Value]]) -> None:
         """Insert rows, whose values may be DEFAULT."""

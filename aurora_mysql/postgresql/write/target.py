@@ -17,7 +17,7 @@ from aurora_mysql.postgresql.rows.expressions import Scope
 from aurora_mysql.postgresql.rows.storage import ColumnCodec, is_generated
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
-from aurora_mysql.postgresql.write.defaults import calls_code, generate_defaults, has_own_default
+from aurora_mysql.postgresql.write.defaults import generate_defaults, has_own_default, list_default_code
 from aurora_mysql.postgresql.write.events import Event, EventRun
 from aurora_mysql.postgresql.write.key_actions import list_delegated_keys
 from aurora_mysql.postgresql.write.rules import Rules
@@ -66,7 +66,10 @@ class Target(TableWriter):
         self._plans: dict[tuple[int, ...], WritePlan] = {}
         #: The columns whose defaults are not left to the engine.
         self.generating_codecs = list(filter(has_own_default, scope.codecs.values()))
-        self.code_default_codecs = [one for one in self.generating_codecs if calls_code(scope.statement.schema, one)]
+        called = [(codec, list_default_code(scope.statement.schema, codec)) for codec in self.generating_codecs]
+        #: The defaults of these columns see the earlier rows of their statement.
+        self.volatile_codecs = [codec for codec, functions in called if any(one.is_volatile for one in functions)]
+        self.has_stable_defaults = any(not one.is_volatile for _, functions in called for one in functions)
 
     def describe_event(self, name: str, assigned: Collection[str] = ()) -> Event:
         if self._is_rewrite:

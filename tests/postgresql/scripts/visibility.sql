@@ -71,3 +71,11 @@ CREATE FUNCTION add_job() RETURNS int[] LANGUAGE sql AS 'INSERT INTO job DEFAULT
 UPDATE schedule SET job = (SELECT unnest(add_job())) WHERE id = 3;
 UPDATE schedule SET note = 'n' || id, job = (SELECT coalesce((SELECT unnest(add_job())), NULL)) + 10;
 SELECT * FROM schedule ORDER BY id; TABLE job;
+--- a stable function sees none of the rows of its write
+CREATE TABLE t (id int PRIMARY KEY, n bigint, label text); CREATE TABLE other (label text); INSERT INTO other VALUES ('k');
+CREATE FUNCTION counted() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT count(*) FROM t';
+CREATE FUNCTION last_label() RETURNS text LANGUAGE sql AS $$ SELECT concat(max(id), '.') FROM t $$;
+CREATE FUNCTION other_label() RETURNS text LANGUAGE sql AS 'SELECT label FROM other';
+ALTER TABLE t ALTER n SET DEFAULT counted(), ALTER label SET DEFAULT last_label();
+INSERT INTO t (id) VALUES (1), (2), (3) RETURNING *;
+CREATE SEQUENCE numbers; UPDATE t SET label = (SELECT other_label()) || nextval('numbers') WHERE id = 1 RETURNING label;
