@@ -349,7 +349,7 @@ def test_planning_pauses_for_commits_that_run_in_the_core(old, monkeypatch):
 
     for _ in range(4):
         asyncio.run(write_meanwhile())
-    monkeypatch.setattr(ShapePlanner, "try_plan", write_meanwhile)
+    monkeypatch.setattr(old.scheduler, "_try_plan", write_meanwhile)
     step = old.scheduler._plan(next(iter(old.shapes)))
     assert asyncio.run_coroutine_threadsafe(step, old.server.loop).result(60) > 0
 

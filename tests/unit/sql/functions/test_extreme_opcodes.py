@@ -96,7 +96,7 @@ EXAMPLES = [
     (b"a",), (b"a", b"a"), (NOON,), (NOON.date(),), (NOON, 1), (NOON, NOON), (NOON, "%Y"), (dt.timedelta(hours=1),),
     ("2024-06-01",), ("[1]",), ("[1]", "1"), ("1", "1"), ('{"a": 1}', "a"), ("[1]", "$[0]"), ("[1]", "$[0]", "2"),
     ('"a"', "1"), ("POINT(1 1)",), ("POINT(1 1)", 4326), (make_square(2), make_point(1, 1)),
-    (make_square(2, 4326), make_point(1, 1, 4326)),
+    (make_square(2, 4326), make_point(1, 1, 4326)), (b"a", 256),
 ]  # fmt: skip
 
 
