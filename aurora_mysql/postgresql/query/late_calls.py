@@ -88,9 +88,8 @@ class LateCalls:
 
 def list_functions(root: object, builtins: Builtins) -> Iterator[Function]:
     """Yield the function of each call and operator in an expression."""
-    return filter(
-        None, (builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0) for node in walk(root))
-    )
+    oids = (node.get("funcid") or node.get("opfuncid") or 0 for node in walk(root))
+    return filter(None, map(builtins.functions.get, oids))
 
 
 def may_use_tables(root: object, builtins: Builtins) -> bool:
@@ -110,5 +109,4 @@ def reads_earlier_state(root: object, builtins: Builtins) -> bool:
 
 def calls_effects(root: object, builtins: Builtins) -> bool:
     """Return True if an expression calls a built-in function such as pg_notify() or setval()."""
-    functions = (builtins.functions.get(node["funcid"]) for node in walk(root) if "funcid" in node)
-    return any(function is not None and has_effects(function) for function in functions)
+    return any(map(has_effects, list_functions(root, builtins)))

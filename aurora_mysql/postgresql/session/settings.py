@@ -142,7 +142,7 @@ class Settings(dict[str, str]):
             self._custom, self.cache_key = saved[1:]
 
     def write_declaration(self, name: str) -> str:
-        """Return the statement that adds a name to those of the custom settings, or '' if there is no need."""
+        """Return the statement that registers a new custom setting, or '' for a built-in or registered one."""
         if not is_custom(name) or name in self._custom:
             return ""
         return f"SET {_CUSTOM_NAMES} = {quote_literal(','.join([*self._custom, name]))}"
