@@ -42,6 +42,7 @@ from aurora_mysql.cluster.state.config_sections import (
 from aurora_mysql.cluster.state.config_values import Value, expand_path, read_text
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
 from aurora_mysql.cluster.state.memory_shares import MIN_TOTAL_BYTES
+from aurora_mysql.cluster.state.peer_list import parse_peers
 from aurora_mysql.cluster.state.webhook_urls import parse_destinations
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.firewall import Rule
@@ -113,6 +114,8 @@ class ClusterConfig:
     """The level of the processes' logs: DEBUG, INFO, WARNING or ERROR."""
     log_bytes: int = CLUSTER.add(32 * _MIB, between=(0, _TIB), heirs=Heirs.ALL)
     """A process's log file is rotated at this size, and four old files are kept. 0 disables rotation."""
+    log_to_stderr: bool = CLUSTER.add(False, is_restored=False)
+    """Also writes the logs of all processes to the standard error of `aurora-mysql start`, as containers expect."""
 
     host: str = ENDPOINTS.add(_LOOPBACK, kind=Kind.HOST)
     """The address of the cluster endpoint, which always connects to the writer."""
@@ -221,6 +224,11 @@ class ClusterConfig:
     """A PEM file with a private authority or a self-signed certificate. By default, `AWS_CA_BUNDLE` names the file."""
     chunk_store_key: str = CHUNK_STORE.add("", key="key")
     """A key, `local:/path` or `kms:...`, with which an unencrypted cluster can back up the manager's state."""
+    restore_from: str = CHUNK_STORE.add("")
+    """The `url` of another cluster's backups in the same service. If the `[machines] peers` create a cluster, they
+    restore it from there. An existing cluster ignores this setting."""
+    restore_to: str = CHUNK_STORE.add("now")
+    """The time to which `restore_from` is restored, such as `"2026-12-31T09:00:00Z"`."""
     # A lag of 60 s counts as a problem of the backups.
     bucket_upload_interval_s: float = CHUNK_STORE.add(5.0, key="upload_interval_s", between=(0.1, 30))
     """How often the writer uploads its new redo."""
@@ -395,6 +403,14 @@ class ClusterConfig:
     notification_ca: str = MANAGER.add("", kind=Kind.FILE)
     """The CA certificates that are trusted for HTTPS subscribers, besides the system's."""
 
+    peers: str = MACHINES.add("", check=parse_peers)
+    """The IP addresses or host names of all machines, separated by commas. The first three store one zone each, and
+    the others run only readers. Machines with an empty data directory create the cluster together, or join it."""
+    secret_file: str = MACHINES.add("", kind=Kind.FILE)
+    """A file with the secret that the `peers` share, of at least 32 characters. It admits a machine to the cluster."""
+    remove_lost_after_s: float = MACHINES.add(0.0, between=(0, 365 * _DAY))
+    """A machine that stores no zone is removed when it has been lost for this long. If it is one of the `peers`, it
+    joins again when it returns. With 0, only `machine remove` removes machines."""
     machine_port: int = MACHINES.add(3310, key="port", between=(1, 65536 - PORTS))
     """The first of five consecutive ports at the machine's `--address`. It is fixed when the machine joins."""
     etcd: str = MACHINES.add("", check=parse_etcd_urls, redact=rules.redact_etcd_urls)

@@ -53,6 +53,7 @@ def check(config: ClusterConfig) -> None:
     _check_postgresql_ports(config)
     _check_s3(config)
     _check_auto_scaling(config)
+    _check_peers(config)
     if config.etcd_password and not config.etcd_user:
         raise ConfigError("[machines] etcd_password needs etcd_user")
     if config.require_secure_transport and not config.tls:
@@ -88,6 +89,20 @@ def _check_auto_scaling(config: ClusterConfig) -> None:
     is_changed = any(getattr(config, name) != getattr(defaults, name) for name in SECTIONS["auto_scaling"].values())
     if is_changed and not (config.target_cpu_percent or config.target_connections):
         raise ConfigError("[auto_scaling] needs target_cpu_percent or target_connections")
+
+
+def _check_peers(config: ClusterConfig) -> None:
+    if bool(config.peers.strip()) != bool(config.secret_file):
+        raise ConfigError("[machines] peers and secret_file must be set together")
+    if not (source := config.restore_from):
+        return
+    if "://" not in source:
+        raise ConfigError(f"[chunk_store] restore_from is {source!r}; write s3://bucket/path")
+    if not config.peers:
+        raise ConfigError("[chunk_store] restore_from needs [machines] peers; without them, run `restore --from`")
+    old, new = (url.rstrip("/") + "/" for url in (source, config.chunk_store_url))
+    if not config.chunk_store_url or old.startswith(new) or new.startswith(old):
+        raise ConfigError("[chunk_store] restore_from needs a separate, empty path as url, for the new backups")
 
 
 def _check_postgresql_ports(config: ClusterConfig) -> None:

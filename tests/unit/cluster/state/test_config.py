@@ -178,9 +178,9 @@ def test_the_sample_names_every_setting_with_its_default() -> None:
 
 
 def test_json_round_trip_without_the_password() -> None:
-    config = load_config(None, {"admin_password": "secret", "readers": 3})
+    config = load_config(None, {"admin_password": "hunter2", "readers": 3})
     document = config.to_json()
-    assert "secret" not in str(document)
+    assert "hunter2" not in str(document)
     assert ClusterConfig.from_json(document).readers == 3
 
 
