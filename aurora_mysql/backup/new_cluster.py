@@ -24,7 +24,7 @@ from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume
 from aurora_mysql.util.lsn import Lsn
-from aurora_mysql.util.private_files import make_private
+from aurora_mysql.util.private_files import list_content, make_private
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +51,7 @@ def prepare_directory(target: Path) -> None:
     """Create the private directory `target`. Raises ConfigError if it is not empty or not writable."""
     try:
         target.mkdir(parents=True, exist_ok=True)
-        if any(target.iterdir()):
+        if list_content(target):
             raise ConfigError(f"{target} is not empty: give a new directory")
         make_private(target)
     except OSError as error:

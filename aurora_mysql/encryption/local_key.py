@@ -1,13 +1,14 @@
 """A key-management key in a file of this machine, which its owner keeps apart from the data.
 
-The file is one line: ``aurora-mysql-key 1 <public id> <256 bits in base64>``, mode 0600.
+The file is one line: ``aurora-mysql-key 1 <public id> <256 bits in base64>``, mode 0600. If root owns it, its group may
+read it too, which is how Kubernetes mounts a Secret for a pod that doesn't run as root.
 """
 
 from __future__ import annotations
 
 import base64
+import os
 import secrets
-import stat
 from pathlib import Path
 
 from cryptography.exceptions import InvalidTag
@@ -16,6 +17,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from aurora_mysql.encryption.root_key import KEY_BYTES, NONCE_BYTES
 from aurora_mysql.errors import ConfigError, KeyUnavailableError
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.private_files import is_secret_protected
 
 _MAGIC, _VERSION = "aurora-mysql-key", "1"
 _ID_BYTES = 8
@@ -62,14 +64,14 @@ class LocalKey:
 
     def _read(self) -> tuple[bytes, AESGCM]:
         try:
-            mode = self.path.stat().st_mode
-            words = self.path.read_text().split()
+            with self.path.open(errors="replace") as file:
+                status = os.fstat(file.fileno())
+                words = file.read().split()
         except OSError as error:
             raise KeyUnavailableError(f"key file {self.path}: {error.strerror}") from None
-        except ValueError:
-            words = []
-        if stat.S_IMODE(mode) & 0o077:
-            raise KeyUnavailableError(f"key file {self.path} is open to others: chmod 600 it")
+        if not is_secret_protected(status):
+            advice = "chmod 600 it" if status.st_uid else "chmod 600 it, or give it mode 0440 if its group must read it"
+            raise KeyUnavailableError(f"key file {self.path} is open to others: {advice}")
         if len(words) == 4 and words[0] == _MAGIC and words[1] != _VERSION:
             raise KeyUnavailableError(f"key file {self.path} has version {words[1]}, this release reads {_VERSION}")
         try:

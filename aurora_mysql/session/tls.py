@@ -16,10 +16,8 @@ import fcntl
 import ipaddress
 import logging
 import os
-import secrets
 import socket
 import ssl
-import tempfile
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -39,6 +37,7 @@ from aurora_mysql.session.client_hello import measure_first_record, requests_sma
 from aurora_mysql.session.settings import IssuedCertificate, ServerOptions
 from aurora_mysql.sql.context.variables.tls_policy import TLS_1_2, TLS_1_3, TlsPolicy
 from aurora_mysql.util.durable_files import write_durably
+from aurora_mysql.util.memory_files import create_memory_file
 
 log = logging.getLogger(__name__)
 
@@ -95,12 +94,11 @@ def server_context(settings: ServerOptions, issued: IssuedCertificate | None = N
         generated = _ensure_certificate(settings.data_dir, settings.secrets_key, settings.tls_addresses)
         return _load_context(settings, generated, settings.secrets_key)
     try:
-        # Python's ssl module reads keys only from files, so the file gets a password that is never stored.
-        key, password = serialization.load_pem_private_key(issued.key.encode(), None), secrets.token_hex().encode()
-        with tempfile.NamedTemporaryFile(prefix="aurora-mysql-", suffix=".pem") as file:
-            file.write(encode_private_key(key, password) + issued.certificate.encode())
-            file.flush()
-            return _load_context(settings, Path(file.name), password)
+        # Python's ssl module reads keys only from files, and a container may have no directory for temporary ones.
+        key = serialization.load_pem_private_key(issued.key.encode(), None)
+        with os.fdopen(create_memory_file("issued-certificate"), "wb", buffering=0) as file:
+            file.write(encode_private_key(key, None) + issued.certificate.encode())
+            return _load_context(settings, Path(f"/proc/self/fd/{file.fileno()}"), None)
     except (OSError, ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise ConfigError(f"the TLS certificate from the manager can't be used: {error}") from error
 

@@ -46,6 +46,7 @@ from aurora_mysql.errors import ConfigError, KeyUnavailableError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.lsn import Lsn
+from aurora_mysql.util.private_files import list_content
 
 LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
@@ -433,7 +434,7 @@ def _resolve_target(options: argparse.Namespace) -> Path:
     if len(paths) != 1:
         raise ConfigError("specify exactly one directory for the new cluster")
     target: Path = paths[0].absolute()
-    if path_checks.exists(target) and (not path_checks.is_dir(target) or any(target.iterdir())):
+    if path_checks.exists(target) and (not path_checks.is_dir(target) or list_content(target)):
         raise ConfigError(f"{target} is not empty: specify a new directory")
     return target
 

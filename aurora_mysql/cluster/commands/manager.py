@@ -18,7 +18,6 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import MANAGER_MODULE, ManagerDir
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.aws_environment import RECORD_VARIABLE, format_record
-from aurora_mysql.util.private_files import check_owner
 
 _VERSION_TIMEOUT_S = 10.0
 _RESET_TIMEOUT_S, _POLL_INTERVAL_S = 15.0, 0.05
@@ -90,7 +89,7 @@ class ManagerCommands:
     def env(self, options: argparse.Namespace) -> int:
         config = self._load_config(options)
         directory = ManagerDir(DataDir(config.data_dir))
-        check_owner(directory.home.root)
+        directory.home.check_owner()
         address = directory.read_address()
         if address is None:
             raise ConfigError(

@@ -13,7 +13,8 @@
     log/              one file per process; log/<id>/ has an instance's audit, slow and general logs
     .gitignore        keeps the whole directory out of a git repository
 
-Only the owner has access. Parts may be symbolic links to other locations.
+Only the owner has access. Parts may be symbolic links to other locations. The directory may also be the top of a volume
+that belongs to root (util/private_files.py).
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ import base64
 import contextlib
 import dataclasses
 import fcntl
+import functools
 import json
 import os
 import secrets
@@ -43,7 +45,7 @@ from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import make_directory, strip_temporary_suffix, write_durably
 from aurora_mysql.util.formats import READABLE_FORMATS, ClusterFormats, FormatState, StoredFormats
-from aurora_mysql.util.private_files import check_owner, make_owned_private, make_private
+from aurora_mysql.util.private_files import check_owner, list_content, make_owned_private, make_private
 
 #: 1 had no `medium`, 2 no `root_key_id`, 3 no `metrics_port` of members, 4 no `chosen_ports`. A cluster on one machine
 #: stays at 5, which has no `machine` and no `instance_prefix`. 7 adds the required formats, and is written only once
@@ -120,6 +122,8 @@ class ProcessInfo(ProcessDetails):
     start_time: int | None
     #: 0 if the process takes no requests.
     control_port: int
+    #: The kernel's id of the boot from which `start_time` counts.
+    boot_id: NotRequired[str]
     #: The release, and the formats that the process can read.
     version: NotRequired[str]
     formats: NotRequired[list[str]]
@@ -149,9 +153,13 @@ class DataDir:
         """Return the path of a process's log file."""
         return self.logs / f"{name}.log"
 
+    def check_owner(self) -> None:
+        """Raise ConfigError if the directory, or the cluster in a volume's top directory, is another account's."""
+        check_owner(self.root, marker=self.state_path.name)
+
     def exists(self) -> bool:
         """Return whether there is a cluster. Raises ConfigError if the directory is another account's or unreadable."""
-        check_owner(self.root)
+        self.check_owner()
         try:
             return path_checks.exists(self.state_path)
         except OSError as error:
@@ -173,7 +181,7 @@ class DataDir:
         """Create the directory if necessary. Raises ConfigError if it has other content, or can't be written."""
         try:
             make_directory(self.root)
-            names = sorted(entry.name for entry in self.root.iterdir())
+            names = [entry.name for entry in list_content(self.root)]
         except OSError as error:
             raise ConfigError(f"data directory {self.root}: {error.strerror}") from None
         if foreign := [name for name in names if not _is_leftover(name)]:
@@ -226,6 +234,7 @@ class DataDir:
         Raises:
             ConfigError: part of the directory belongs to another user.
         """
+        self.check_owner()
         make_directory(self.run)
         self.logs.mkdir(exist_ok=True)
         make_private(self.root)
@@ -262,7 +271,7 @@ class DataDir:
             ConfigError: the file is unreadable or another user's, or its name or chunk store differs from `config`.
             VolumeFormatError: a newer version wrote the file.
         """
-        check_owner(self.root)
+        self.check_owner()
         try:
             document = json.loads(self.state_path.read_text())
             version = document["format_version"]
@@ -330,6 +339,7 @@ class DataDir:
         document: ProcessInfo = {
             "pid": pid,
             "start_time": process_start_time(pid),
+            "boot_id": _read_boot_id(),
             "control_port": control_port,
             **extra,
             "version": __version__,
@@ -344,9 +354,7 @@ class DataDir:
             document: ProcessInfo = json.loads((self.run / f"{name}.json").read_text())
         except (FileNotFoundError, ValueError):
             return None
-        if process_start_time(document["pid"]) != document["start_time"]:
-            return None
-        return document
+        return document if is_process_running(document) else None
 
     def find_control_port(self, name: str) -> int:
         """Return the port for requests to the process `name`, or 0 if it is not running or takes none."""
@@ -374,6 +382,25 @@ def _is_leftover(name: str) -> bool:
 def _generate_password() -> str:
     alphabet = string.ascii_letters + string.digits
     return "".join(secrets.choice(alphabet) for _ in range(16))
+
+
+def is_process_running(process: ProcessInfo) -> bool:
+    """Return whether the process that has published `process` still runs.
+
+    A container's processes get the same pids at each start, and its volume may come from another boot or machine.
+    """
+    known_boot_ids = {process.get("boot_id", ""), _read_boot_id()} - {""}
+    if process["start_time"] is None or len(known_boot_ids) > 1:
+        return False
+    return process_start_time(process["pid"]) == process["start_time"]
+
+
+@functools.cache
+def _read_boot_id() -> str:
+    try:
+        return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    except OSError:  # some sandboxes hide /proc/sys
+        return ""
 
 
 def process_start_time(pid: int) -> int | None:

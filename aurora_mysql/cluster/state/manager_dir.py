@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import IO, Any, NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
-from aurora_mysql.cluster.state.data_dir import DataDir, lock_file
+from aurora_mysql.cluster.state.data_dir import DataDir, lock_file, process_start_time
 from aurora_mysql.cluster.state.sealed_files import is_sealed, read_sealed, write_sealed
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
@@ -35,13 +35,15 @@ MANAGER_MODULE = "aurora_mysql.manager.main"
 
 
 class ManagerAddress(TypedDict):
-    """This is the content of manager/address. Earlier releases omit `dns_port`."""
+    """This is the content of manager/address. Earlier releases omit the optional keys."""
 
     url: str
     port: int
     region: str
     pid: int
     dns_port: NotRequired[int | None]
+    #: In a container, the next manager may get the same pid.
+    start_time: NotRequired[int | None]
 
 
 class ManagerContent(TypedDict):
@@ -124,6 +126,7 @@ class ManagerDir:
 
     def save_address(self, url: str, port: int, region: str, pid: int, dns_port: int | None = None) -> None:
         address: ManagerAddress = {"url": url, "port": port, "region": region, "pid": pid, "dns_port": dns_port}
+        address["start_time"] = process_start_time(pid)
         write_durably(self._address_path, json.dumps(address).encode(), make_parents=False)
 
     def read_address(self) -> ManagerAddress | None:
@@ -137,7 +140,9 @@ class ManagerDir:
     def find_url(self) -> str | None:
         """Return the URL of the manager if it is listening."""
         address, process = self.read_address(), self.home.find_process(MANAGER)
-        return address["url"] if address and process and process["pid"] == address["pid"] else None
+        if address is None or process is None or process["pid"] != address["pid"]:
+            return None
+        return address["url"] if address.get("start_time", process["start_time"]) == process["start_time"] else None
 
     def has_data(self) -> bool:
         """Return True if the manager has clusters or snapshots of its own, which exist only on this machine."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, ProcessInfo, process_start_time
+from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, ProcessInfo, is_process_running
 
 #: Releases before 0.6.0 report no number of their own, so these are the most that is known about them.
 UP_TO_0_4 = "0.4 or earlier"
@@ -41,7 +41,7 @@ def list_running(directory: DataDir) -> list[RunningProcess]:
         try:
             process: ProcessInfo = json.loads(path.read_bytes())
             pid = process["pid"]
-            is_running = process["start_time"] is not None and process_start_time(pid) == process["start_time"]
+            is_running = is_process_running(process)
         except (FileNotFoundError, ValueError, KeyError, TypeError):  # it has just exited, or this is another file
             continue
         if is_running:

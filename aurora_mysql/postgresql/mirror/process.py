@@ -26,6 +26,7 @@ MAX_SESSIONS = 300
 _MAX_PROCESS_MEMORY_KIB = 2 << 20
 _START_TIMEOUT_S, _POLL_INTERVAL_S = 60.0, 0.05
 _MIN_ABANDONED_AGE_S = 60.0
+_MEMORY_DIRECTORY = Path("/dev/shm")
 _PREFIX = "aurora-mysql-mirror-"
 #: A longer directory name leaves no room for the socket's name.
 _MAX_PARENT_BYTES = 60
@@ -141,8 +142,11 @@ class MirrorProcess:
 
 def _choose_parent(*, in_memory: bool, is_other_account: bool) -> Path:
     if in_memory:
-        return Path("/dev/shm")
-    parent = Path(tempfile.gettempdir())
+        return _MEMORY_DIRECTORY
+    try:
+        parent = Path(tempfile.gettempdir())
+    except FileNotFoundError:  # the root file system of a container may be read-only
+        return _MEMORY_DIRECTORY
     is_private = is_other_account and not all(path.stat().st_mode & 0o001 for path in (parent, *parent.parents))
     return Path("/tmp") if is_private or len(bytes(parent)) > _MAX_PARENT_BYTES else parent
 

@@ -13,7 +13,7 @@ from aurora_mysql.cluster.commands.background import DETACHED_VARIABLE
 from aurora_mysql.cluster.fleet.sidecars import STORAGE
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, ProcessInfo, process_start_time
+from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, is_process_running
 from aurora_mysql.cluster.supervisor.shutdown import list_processes, stop_cluster
 from aurora_mysql.manager.services.rds.reconciler.directory import find_config_path
 from aurora_mysql.util.memory_files import create_memory_file
@@ -41,19 +41,15 @@ async def stop_processes(directory: DataDir, timeout_s: float) -> None:
         await stop_cluster(directory, timeout_s)
         # A process removes its file in run/ some time before it exits.
         deadline_s = time.monotonic() + timeout_s
-        while any(map(_is_alive, running)):
+        while any(map(is_process_running, running)):
             if time.monotonic() > deadline_s:
                 raise ControlError(f"a process did not exit within {timeout_s:g} s")
             await asyncio.sleep(_POLL_S)
     except ControlError:
-        for process_info in filter(_is_alive, running):  # committed data survives this, as it does a crash
+        for process_info in filter(is_process_running, running):  # committed data survives this, as it does a crash
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process_info["pid"], signal.SIGKILL)
         raise
-
-
-def _is_alive(process_info: ProcessInfo) -> bool:
-    return bool(process_start_time(process_info["pid"]) == process_info["start_time"])
 
 
 class Launcher:
