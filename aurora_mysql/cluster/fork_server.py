@@ -24,6 +24,7 @@ import traceback
 import warnings
 from collections import deque
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import IO, NoReturn, NotRequired, TypedDict
 
 from setproctitle import setproctitle
@@ -51,10 +52,12 @@ class ForkServer:
 
     Args:
         module: the module whose ``main(arguments)`` each instance runs.
+        log_path: the file for what the fork server prints, or None to share this process's standard error.
     """
 
-    def __init__(self, module: str) -> None:
+    def __init__(self, module: str, log_path: Path | None = None) -> None:
         self._module = module
+        self._log_path = log_path
         self._process: subprocess.Popen[bytes] | _InheritedChild | None = None
         self._socket: socket.socket | None = None
         self._pending_forks: deque[asyncio.Future[int]] = deque()
@@ -127,7 +130,7 @@ class ForkServer:
 
     def _connect(self) -> socket.socket:
         if self._socket is None:
-            self._process, self._socket = start_fork_server(self._module)
+            self._process, self._socket = start_fork_server(self._module, self._log_path)
             asyncio.get_running_loop().add_reader(self._socket, self._on_readable)
         return self._socket
 
@@ -159,7 +162,7 @@ class ForkServer:
             forked.set_exception(ConfigError(f"failed to start a process: {answer['error']}"))
 
 
-def start_fork_server(module: str) -> tuple[subprocess.Popen[bytes], socket.socket]:
+def start_fork_server(module: str, log_path: Path | None = None) -> tuple[subprocess.Popen[bytes], socket.socket]:
     """Start a fork server, and return it with the connection to it. Raises OSError."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     # OpenBLAS is unused, and its threads would make fork() unsafe.
@@ -167,8 +170,11 @@ def start_fork_server(module: str) -> tuple[subprocess.Popen[bytes], socket.sock
     environment.pop("AURORA_MYSQL_ADMIN_PASSWORD", None)
     command = subprocesses.module_command("aurora_mysql.cluster.fork_server", module)
     recursion_limit.raise_stack_limit()
-    with theirs:
-        return subprocess.Popen(command, stdin=theirs.fileno(), start_new_session=True, env=environment), ours
+    with theirs, contextlib.nullcontext() if log_path is None else log_path.open("ab") as errors:
+        process = subprocess.Popen(
+            command, stdin=theirs.fileno(), stderr=errors, start_new_session=True, env=environment
+        )
+    return process, ours
 
 
 class _InheritedChild:

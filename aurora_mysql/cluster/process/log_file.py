@@ -16,6 +16,11 @@ _MAX_REPEATS = 20
 _PERIOD_S = 60.0
 
 
+def list_rotated_paths(path: Path) -> list[Path]:
+    """Return the paths that the files of a log can have, the newest first."""
+    return [path, *(path.with_name(f"{path.name}.{number}") for number in range(1, BACKUP_COUNT + 1))]
+
+
 class LogFile(logging.StreamHandler[TextIO]):
     """Writes to `stream`, which is open on `path`. The file is reopened if another program, such as logrotate, moves
     it.
@@ -27,7 +32,9 @@ class LogFile(logging.StreamHandler[TextIO]):
 
     def __init__(self, path: Path, stream: TextIO, descriptors: Sequence[int], *, max_bytes: int = 0) -> None:
         super().__init__(stream)
-        self._path, self._max_bytes, self._descriptors = path, max_bytes, descriptors
+        self.path, self._max_bytes, self._descriptors = path, max_bytes, descriptors
+        #: The size of the file before this process wrote to it.
+        self.initial_size_bytes = os.fstat(descriptors[0]).st_size
         self._rate_limiter = _RateLimiter()
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -43,20 +50,20 @@ class LogFile(logging.StreamHandler[TextIO]):
         """Reopen the file if it was moved or deleted, and rotate it if it is too large."""
         open_stat = os.fstat(self._descriptors[0])
         try:
-            path_stat = self._path.stat()
+            path_stat = self.path.stat()
         except FileNotFoundError:
             return self._reopen()
         if (path_stat.st_dev, path_stat.st_ino) != (open_stat.st_dev, open_stat.st_ino):
             return self._reopen()
         if self._max_bytes and open_stat.st_size >= self._max_bytes:
-            names = [self._path, *(self._path.with_name(f"{self._path.name}.{n}") for n in range(1, BACKUP_COUNT + 1))]
+            names = list_rotated_paths(self.path)
             for older, newer in zip(reversed(names), reversed(names[:-1]), strict=False):
                 with contextlib.suppress(FileNotFoundError):
                     newer.rename(older)
             self._reopen()
 
     def _reopen(self) -> None:
-        new = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        new = os.open(self.path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             for descriptor in self._descriptors:
                 os.dup2(new, descriptor, inheritable=os.get_inheritable(descriptor))

@@ -13,7 +13,6 @@ import json
 import logging
 import time
 from functools import partial
-from typing import IO
 
 from aurora_mysql.cluster.fleet.fleet import Fleet
 from aurora_mysql.cluster.fork_server import ForkServer
@@ -38,6 +37,7 @@ from aurora_mysql.cluster.supervisor.checkpoint_schedule import CheckpointSchedu
 from aurora_mysql.cluster.supervisor.format_monitor import FormatMonitor
 from aurora_mysql.cluster.supervisor.key_monitor import KeyMonitor
 from aurora_mysql.cluster.supervisor.load_histories import keep_pruning
+from aurora_mysql.cluster.supervisor.log_forwarder import forward_logs
 from aurora_mysql.cluster.supervisor.manager_monitor import ManagerMonitor
 from aurora_mysql.cluster.supervisor.orphans import reap_orphans
 from aurora_mysql.cluster.supervisor.removed_files import delete_removed_files
@@ -54,6 +54,7 @@ log = logging.getLogger(__name__)
 
 #: The time that a process gets to dump its stacks before it is killed.
 _STACK_DUMP_S = 0.5
+_FORK_SERVER = "machine.fork-server"
 INSTANCE_MODULE = "aurora_mysql.cluster.instance_main"
 #: Without an event, a steady cluster is reconciled this often, for the work that is due at a time.
 _STEADY_INTERVAL_S = 1.0
@@ -77,7 +78,8 @@ class Supervisor:
         module: str = INSTANCE_MODULE,
         paused: PausedState | None = None,
     ) -> None:
-        self.directory, self._forks = directory, ForkServer(module)
+        self.directory = directory
+        self._forks = ForkServer(module, directory.log(_FORK_SERVER) if config.log_to_stderr else None)
         self.group = InstanceGroup(
             config,
             directory,
@@ -127,7 +129,10 @@ class Supervisor:
         Raises:
             ControlError: an instance can no longer be watched. Running instances are left for the next supervisor.
         """
-        lock: IO[str] = self.directory.lock_supervisor()
+        with self.directory.lock_supervisor(), forward_logs(self.directory, is_enabled=self.group.config.log_to_stderr):
+            await self._serve(stop, handle_request)
+
+    async def _serve(self, stop: asyncio.Event, handle_request: Send) -> None:
         token = self.directory.token()
         transport = await self.group.listen_for_heartbeats(token)
         control = self.control = ControlServer(handle_request, token)
@@ -185,7 +190,6 @@ class Supervisor:
             self.group.release()
             self._forks.close()
             (self.directory.run / "supervisor.json").unlink(missing_ok=True)
-            lock.close()
 
     async def _listen_for_requests(self) -> int:
         if self._paused is None:
