@@ -1,4 +1,4 @@
-"""Keep the certificate that an instance shows to clients: reload it on request, and watch its expiry."""
+"""Keep the certificate that an instance shows to clients: reload it when its files change, and watch its expiry."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.settings import IssuedCertificate, ServerOptions
 from aurora_mysql.session.tls import CERTIFICATE_FILE, TlsContext, server_context
 from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
+from aurora_mysql.util.certificate_files import CertificateFiles
 
 log = logging.getLogger(__name__)
 
@@ -39,8 +40,11 @@ class ServerCertificate:
         self._issued: IssuedCertificate | None = None
         self._changes: set[asyncio.Task[None]] = set()
         self._reload_lock = asyncio.Lock()
+        self._files = CertificateFiles(path for path in (self._path, settings.tls_key, settings.tls_ca) if path)
+        self._file_check: asyncio.Task[None] | None = None
+        digest = self._try_read_digest()
         self.context, self.validity = self._load(None)
-        self._modified_ns = self._read_modified_ns()
+        self._files.note_loaded(digest or self._try_read_digest())  # the first load generates a missing file
         self._next_check = self._warn_of_expiry()
 
     def restrict(self, policy: TlsPolicy) -> None:
@@ -76,7 +80,10 @@ class ServerCertificate:
         """
         await ensure_task()
         async with self._reload_lock:  # otherwise an older certificate could be the last to load
-            self._install(*await asyncio.get_running_loop().run_in_executor(self._pool, self._load, self._issued))
+            loop = asyncio.get_running_loop()
+            digest = await loop.run_in_executor(self._pool, self._try_read_digest)
+            self._install(*await loop.run_in_executor(self._pool, self._load, self._issued))
+            self._files.note_loaded(digest)
         log.info("reloaded the TLS certificate %s", self._path if self._issued is None else "from the manager")
 
     def _install(self, context: TlsContext | None, validity: tuple[dt.datetime, dt.datetime] | None) -> None:
@@ -85,21 +92,29 @@ class ServerCertificate:
         self.validity = validity
         self._next_check = self._warn_of_expiry()
 
-    async def reload_if_changed(self) -> None:
-        """Reload the files once after each change of the certificate's file. Raises ConfigError."""
-        if self.context is None:
-            return
-        modified_ns = await asyncio.get_running_loop().run_in_executor(self._pool, self._read_modified_ns)
-        if modified_ns != self._modified_ns:
-            self._modified_ns = modified_ns
-            await self.reload()
+    def check_files(self) -> None:
+        """Begin to reload the files if they have changed. Call this regularly."""
+        if self.context is not None and (self._file_check is None or self._file_check.done()):
+            self._file_check = asyncio.create_task(self._reload_if_changed(), name="certificate-files")
 
-    def _read_modified_ns(self) -> tuple[int, ...]:
-        paths = (self._path, self._settings.tls_key or self._path)
+    def cancel_file_check(self) -> None:
+        if self._file_check is not None:
+            self._file_check.cancel()
+
+    async def _reload_if_changed(self) -> None:
         try:
-            return tuple(path.stat().st_mtime_ns for path in paths)
-        except OSError:  # reloading reports the problem
-            return ()
+            if await asyncio.get_running_loop().run_in_executor(self._pool, self._files.find_change) is not None:
+                await self.reload()
+        except OSError as error:  # a reload would replace a generated certificate that is missing only for a moment
+            self._files.warn_once(ConfigError(f"a TLS file can't be read: {error}"))
+        except ConfigError as error:
+            self._files.warn_once(error)
+
+    def _try_read_digest(self) -> bytes:
+        try:
+            return self._files.read_digest()
+        except OSError:  # loading reports the problem
+            return b""
 
     def check_expiry(self) -> None:
         """Warn once a day of an expiry, and renew the generated certificate when it expires. Call this regularly."""

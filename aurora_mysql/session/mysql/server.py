@@ -174,6 +174,7 @@ class SqlServer:
         delay_s = compute_aligned_delay_s(self.settings.timeout_check_interval_s)
         self._timeout_timer = self.loop.call_later(delay_s, self._check_timeouts)
         self.certificate.check_expiry()
+        self.certificate.check_files()
         self.connections.check_timeouts()
 
     # --- shutdown ---
@@ -264,6 +265,7 @@ class SqlServer:
     async def stop(self, timeout_s: float = 5.0) -> None:
         """Drain the sessions, then shut down the login threads."""
         await self.drain(timeout_s)
+        self.certificate.cancel_file_check()
         self._pool.shutdown(wait=False)
 
     # --- statistics ---

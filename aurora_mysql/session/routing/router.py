@@ -7,7 +7,7 @@ import logging
 import resource
 from collections import Counter, OrderedDict
 
-from aurora_mysql.errors import ER, ConfigError, MySQLError, mysql_error
+from aurora_mysql.errors import ER, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.network.listeners import Listeners
 from aurora_mysql.session.routing.reader_choice import ReaderChoice
@@ -83,6 +83,7 @@ class Router:
 
     def close(self) -> None:
         self._maintenance.cancel()
+        self.certificate.cancel_file_check()
         self.disconnect_clients()
         self.relays.close()
 
@@ -154,14 +155,11 @@ class Router:
                 self.watch(session)
 
     async def _maintain(self) -> None:
-        """Enforce the timeouts of clients, and follow changes of the TLS certificate's file."""
+        """Enforce the timeouts of clients, and follow changes of the TLS certificate's files."""
         while True:
             await asyncio.sleep(self.options.timeout_check_interval_s)
             self._check_timeouts()
-            try:
-                await self.certificate.reload_if_changed()
-            except ConfigError as error:
-                log.warning("keeping the previous TLS certificate: %s", error)
+            self.certificate.check_files()
 
     def _check_timeouts(self) -> None:
         self.relays.refresh_idle_times()

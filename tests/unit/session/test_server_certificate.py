@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import os
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -117,7 +118,7 @@ def test_a_login_is_refused_if_a_router_has_not_followed_the_policy(
 
 def test_a_reload_changes_only_new_connections(tmp_path: Path) -> None:
     own = write_certificate(tmp_path / "own.pem", days_left=50)
-    server = FakeServer(tmp_path, tls_cert=own, tls_key=own)
+    server = FakeServer(tmp_path, tls_cert=own, tls_key=own, timeout_check_interval_s=1000)
     try:
         with connect_verified(server, own) as earlier:
             write_certificate(own, days_left=90)
@@ -156,3 +157,28 @@ def test_alter_instance_reload_tls(tmp_path: Path) -> None:
 
     with ThreadPoolExecutor(1) as pool:
         asyncio.run(work(pool))
+
+
+@pytest.mark.parametrize("changed", ["server.pem", "ca.pem"])
+def test_a_changed_file_is_loaded_once_even_if_it_keeps_its_time(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, changed: str
+) -> None:
+    caplog.set_level("INFO")
+    authority = write_certificate(tmp_path / "ca.pem", days_left=50)
+
+    async def check(certificate: ServerCertificate) -> object:
+        for _ in range(3):
+            certificate.check_files()
+            await certificate._file_check
+        return certificate.context
+
+    with ThreadPoolExecutor(1) as pool:
+        certificate = ServerCertificate(ServerOptions(tmp_path, tls_ca=authority), pool)
+        first, path = certificate.context, tmp_path / changed
+        assert asyncio.run(check(certificate)) is first
+        status = path.stat()
+        path.unlink()
+        assert asyncio.run(check(certificate)) is first and not path.exists()
+        os.utime(write_certificate(path, days_left=90), ns=(status.st_atime_ns, status.st_mtime_ns))
+        assert asyncio.run(check(certificate)) is not first
+    assert caplog.text.count("stays in use") == caplog.text.count("reloaded the TLS certificate") == 1
