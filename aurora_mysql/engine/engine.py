@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -56,6 +55,7 @@ from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.frozen_file import FrozenFile
 from aurora_mysql.util.lsn import Lsn
+from aurora_mysql.util.system_cpus import count_cpus
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
 
 #: Maximum number of threads for DuckDB calls. A thread is started only when all others are busy.
@@ -110,7 +110,7 @@ class Engine:
         self.crashed = self._applier.crashed.ids
         self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
         # One CPU is left for the log's thread, which writes and installs every commit, and for the applier.
-        threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
+        threads = options.core_threads or min(max(count_cpus() - 1, 1), _MAX_CORE_THREADS)
         self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
         self.native.core.limit_uncommitted_rows(options.uncommitted_limit_bytes)
         self.collector = Collector(

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-_GROUPS = Path("/sys/fs/cgroup")
-_OWN_GROUPS = Path("/proc/self/cgroup")
+from aurora_mysql.util.control_groups import GROUPS, OWN_GROUPS, find_groups, read_optional
+
 _MEMINFO = Path("/proc/meminfo")
 
 
@@ -25,12 +25,12 @@ _V1 = _Interface("memory.limit_in_bytes", "memory.usage_in_bytes", ("total_activ
 _V2 = _Interface("memory.max", "memory.current", ("active_file", "inactive_file"))
 
 
-def memory_bytes(groups: Path = _GROUPS, own_groups: Path = _OWN_GROUPS) -> int:
+def memory_bytes(groups: Path = GROUPS, own_groups: Path = OWN_GROUPS) -> int:
     """Return the machine's memory, or the lowest limit of this process's control groups if that is less."""
     return min([_physical_bytes(), *(limit_bytes for _, _, limit_bytes in _limits(groups, own_groups))])
 
 
-def available_bytes(groups: Path = _GROUPS, own_groups: Path = _OWN_GROUPS, meminfo: Path = _MEMINFO) -> int:
+def available_bytes(groups: Path = GROUPS, own_groups: Path = OWN_GROUPS, meminfo: Path = _MEMINFO) -> int:
     """Return how much more memory this process can get. The page cache counts as free: the kernel reclaims it."""
     available_kib = _counters(meminfo).get("MemAvailable:")
     free_bytes = _physical_bytes() if available_kib is None else available_kib * 1024
@@ -48,15 +48,8 @@ def _physical_bytes() -> int:
 
 def _limits(groups: Path, own_groups: Path) -> Iterator[tuple[Path, _Interface, int]]:
     """Yield each group of this process, or ancestor of one, whose limit is below the machine's memory."""
-    # Inside a container with cgroup v1, the root of the hierarchy is the container's own group.
-    candidates = {groups / "memory": _V1}
-    for line in _read(own_groups).splitlines():
-        _, controllers, name = line.split(":", 2)
-        if not controllers or "memory" in controllers.split(","):
-            root, interface = (groups / "memory", _V1) if controllers else (groups, _V2)
-            own = root / name.lstrip("/")
-            candidates |= {group: interface for group in (own, *own.parents) if group.is_relative_to(root)}
-    for group, interface in candidates.items():
+    for group, version in find_groups("memory", groups, own_groups).items():
+        interface = _V1 if version == 1 else _V2
         limit_bytes = _number(group / interface.limit_file)
         if limit_bytes is not None and limit_bytes < _physical_bytes():
             yield group, interface, limit_bytes
@@ -64,17 +57,10 @@ def _limits(groups: Path, own_groups: Path) -> Iterator[tuple[Path, _Interface, 
 
 def _number(path: Path) -> int | None:
     """Return the number in a file, or None if the file is missing or says "max"."""
-    text = _read(path).strip()
+    text = read_optional(path).strip()
     return int(text) if text.isdigit() else None
 
 
 def _counters(path: Path) -> dict[str, int]:
     """Return the values of a file that has a name and a number on each line."""
-    return {words[0]: int(words[1]) for words in map(str.split, _read(path).splitlines()) if len(words) > 1}
-
-
-def _read(path: Path) -> str:
-    try:
-        return path.read_text()
-    except OSError:  # Which files exist depends on the system and the cgroup version.
-        return ""
+    return {words[0]: int(words[1]) for words in map(str.split, read_optional(path).splitlines()) if len(words) > 1}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import signal
 
+import pyarrow as pa
 from setproctitle import getproctitle, setproctitle
 
 from aurora_mysql.cluster.instance import malloc_tuning
@@ -58,6 +58,7 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.lsn import FIRST_LSN, ZERO_LSN, Lsn
+from aurora_mysql.util.system_cpus import count_cpus
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine
 from replicas.build_lock import BuildLock
@@ -133,7 +134,8 @@ class Instance:
         """Serve until a stop request or signal arrives."""
         context = self._context
         loop = asyncio.get_running_loop()
-        loop.set_default_executor(ThreadPool(min(32, (os.cpu_count() or 1) + 4), "aside", min_threads=2))
+        loop.set_default_executor(ThreadPool(min(32, count_cpus() + 4), "aside", min_threads=2))
+        pa.set_cpu_count(count_cpus())  # Arrow would size its pool for the whole machine
         loop.add_signal_handler(signal.SIGTERM, self._stopping.set)
         loop.add_signal_handler(signal.SIGINT, self._stopping.set)
         await self._metrics.start()

@@ -11,12 +11,13 @@ class InstanceCounters(TypedDict, total=False):
     """The part of a measurement that the instance reports. It is missing if that is busy, or of an earlier release.
 
     Attributes:
-        vcpus: the cores that it is configured to use. The supervisor limits them to those of its machine.
+        vcpus: the cores that it is configured to use. The supervisor limits them to those of its machine, or to
+            its CPU quota, which may be a fraction.
         connections: its client connections.
         values: its Prometheus metrics; see monitoring/measurements.py.
     """
 
-    vcpus: int
+    vcpus: float
     connections: int
     values: dict[str, float]
 

@@ -12,6 +12,7 @@ from aurora_mysql.cluster.state.group_parameters import ParameterValue
 from aurora_mysql.cluster.state.host_defaults import plan_cache_share_bytes
 from aurora_mysql.cluster.state.managed_settings import SettingsName
 from aurora_mysql.storage.buckets.access import BucketAccess
+from aurora_mysql.util.system_cpus import count_cpus
 
 
 class InstanceSize(TypedDict):
@@ -78,6 +79,8 @@ def apply_resources(
     """
     if settings is None or instance_id not in settings:
         total_bytes = config.memory_bytes or config.memory_limit_bytes + config.row_store_bytes
+        if "duckdb_threads" not in config.said:
+            config = dataclasses.replace(config, duckdb_threads=min(config.duckdb_threads, count_cpus()))
         return config, Resources(total_bytes, config.duckdb_threads)
     resources = Resources(int(settings[instance_id]["memory_bytes"]), int(settings[instance_id]["threads"]))
     sized = dataclasses.replace(

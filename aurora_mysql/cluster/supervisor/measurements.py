@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import time
 from collections.abc import Iterable
 
@@ -14,6 +13,7 @@ from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.measurement import InstanceCounters, Measurement
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
+from aurora_mysql.util.system_cpus import read_cpu_limit
 from aurora_mysql.util.system_memory import available_bytes
 
 log = logging.getLogger(__name__)
@@ -44,7 +44,7 @@ async def _measure_member(member: InstanceHandle, free_bytes: int) -> dict[str, 
         return {}
     status = member.status()
     if "vcpus" in reported:
-        reported["vcpus"] = min(reported["vcpus"], len(os.sched_getaffinity(0)))
+        reported["vcpus"] = min(reported["vcpus"], read_cpu_limit())
     measurement: Measurement = {
         "pid": status["pid"],
         "role": status["role"],

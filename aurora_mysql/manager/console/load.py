@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import time
 from collections.abc import Mapping
 from operator import attrgetter
@@ -24,6 +23,7 @@ from aurora_mysql.manager.core.models import Params
 from aurora_mysql.manager.services.pi.access import stack_cluster, summarize_cluster
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util.display import compact_digest
+from aurora_mysql.util.system_cpus import read_cpu_limit
 
 #: By label, the length of a time range in seconds.
 RANGES = {"15 min": 900, "1 hour": 3600, "6 hours": 6 * 3600, "1 day": 86400, "7 days": 7 * 86400}
@@ -121,7 +121,7 @@ async def _list_stacks(cluster: ClusterAccess, selection: Selection, summary: Su
     return [*stacks, _Stack(OTHER, _OTHER_NUMBER, rest)] if round(max(rest), 3) else stacks
 
 
-async def _count_vcpus(cluster: ClusterAccess, instance: str) -> int:
+async def _count_vcpus(cluster: ClusterAccess, instance: str) -> float:
     """Return the cores that one instance or all can use now, or 0 if they are not running."""
     try:
         measurements = await cluster.ref.measure(_MEASURE_TIMEOUT_S)
@@ -129,10 +129,10 @@ async def _count_vcpus(cluster: ClusterAccess, instance: str) -> int:
         return 0
     vcpus = sum(one.get("vcpus", 0) for name, one in measurements.items() if instance in ("", name))
     spans_machines = NodeDirectory(cluster.ref.directory.root).exists
-    return vcpus if spans_machines else min(vcpus, len(os.sched_getaffinity(0)))
+    return vcpus if spans_machines else min(vcpus, read_cpu_limit())
 
 
-def _describe_chart(grid: Grid, stacks: list[_Stack], vcpus: int) -> str:
+def _describe_chart(grid: Grid, stacks: list[_Stack], vcpus: float) -> str:
     """Return the JSON that `static/load.js` draws."""
     rounded = [stack._replace(values=[round(value, 3) for value in stack.values])._asdict() for stack in stacks]
     return json.dumps({"times": list(grid.times_s), "step": grid.step_s, "stacks": rounded, "vcpus": vcpus})

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import os
 import socket
 from collections.abc import Iterator
 from typing import Protocol
 
 from aurora_mysql.core._native import Relay, StateCopy, TlsSession
 from aurora_mysql.core.types import RelayDeparture, RelayOptions
+from aurora_mysql.util.system_cpus import count_cpus
 
 _MAX_THREADS = 4
 
@@ -26,7 +26,7 @@ class Relays:
 
     def __init__(self, counters: dict[str, int], slow_read_s: float) -> None:
         self._loop, self._counters = asyncio.get_running_loop(), counters
-        count = min(max(len(os.sched_getaffinity(0)) // 2, 1), _MAX_THREADS)
+        count = min(max(count_cpus() // 2, 1), _MAX_THREADS)
         self._relays = [Relay(slow_read_s) for _ in range(count)]
         self._ids = itertools.count(1)
         self._sessions: dict[int, Relayed] = {}

@@ -11,7 +11,6 @@ either: it gets a marker, so that the next put replaces it.
 from __future__ import annotations
 
 import logging
-import os
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -24,6 +23,7 @@ from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, is_intact
 from aurora_mysql.storage.chunks.index import IndexedNames, get_index
+from aurora_mysql.util.system_cpus import count_cpus
 
 __all__ = [
     "CHUNKS_DIRECTORY",
@@ -148,7 +148,7 @@ class ChunkStore:
 
     def get_all(self, names: Iterable[str]) -> Iterator[bytes]:
         """Yield the named chunks in order, with read-ahead. A caller is waiting, so every core decompresses."""
-        return self._map_ordered(self.get, names, os.cpu_count() or 1)
+        return self._map_ordered(self.get, names, count_cpus())
 
     def copy_all(self, source: ChunkStore, names: Iterable[str]) -> Iterator[str]:
         """Call :meth:`copy_from` for each name, concurrently if the backend benefits, and yield the names in order."""

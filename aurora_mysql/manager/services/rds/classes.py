@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-import os
 
 from aurora_mysql.cluster.state.managed_overrides import InstanceSize
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.tables.clusters import ClusterAttributes
+from aurora_mysql.util.system_cpus import count_cpus
 from aurora_mysql.util.system_memory import memory_bytes
 
 SERVERLESS = "db.serverless"
@@ -57,4 +57,4 @@ def compute_resources(name: str, cluster: ClusterAttributes) -> InstanceSize | N
         gib, cpus = capacity * _GIB_PER_ACU, math.ceil(capacity / _ACUS_PER_CPU)
     else:
         gib, cpus = _SIZES[name]
-    return {"memory_bytes": min(int(gib * 2**30), memory_bytes()), "threads": min(cpus, len(os.sched_getaffinity(0)))}
+    return {"memory_bytes": min(int(gib * 2**30), memory_bytes()), "threads": min(cpus, count_cpus())}
