@@ -57,7 +57,7 @@ def test_docker_build_gets_the_samples_and_no_other_file_of_conf() -> None:
     rules = (ROOT / "conf/docker/Dockerfile.dockerignore").read_text().splitlines()
     assert "*" in rules
     admitted = {rule.removeprefix("!conf/") for rule in rules if rule.startswith("!conf")}
-    assert admitted == {*SAMPLES, "constraints.txt", "docker/cluster.toml", "docker/start-machine"}
+    assert admitted == {*SAMPLES, "constraints.txt", "docker/cluster.toml"}
 
 
 @pytest.fixture
