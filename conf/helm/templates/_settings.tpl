@@ -1,0 +1,102 @@
+{{/* The memory for an instance's caches. The rest of the limit is for its sessions and the pod's other processes. */}}
+{{- define "aurora-mysql.cacheBytes" -}}
+{{- $limit := toString . -}}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- $bytes := mulf (regexFind "^[0-9.]+" $limit) (get $units (regexFind "[A-Za-z]+$" $limit)) | int64 -}}
+{{- if lt $bytes 2000000000 -}}
+{{- fail (printf "resources.limits.memory is %s, but a pod needs at least 2G." $limit) -}}
+{{- end -}}
+{{- sub (div (mul $bytes 3) 4) 1073741824 -}}
+{{- end -}}
+
+{{/* The settings that `settings` may replace. */}}
+{{- define "aurora-mysql.defaultSettings" -}}
+cluster:
+  name: {{ include "aurora-mysql.name" . | quote }}
+machines:
+  remove_lost_after_s: 120
+failover:
+  machine_timeout_s: 3
+{{- with ((.Values.resources).limits).memory }}
+engine:
+  memory_bytes: {{ include "aurora-mysql.cacheBytes" . }}
+{{- end }}
+{{- end -}}
+
+{{/* The settings that the other templates depend on, or that have a value of their own. */}}
+{{- define "aurora-mysql.fixedSettings" -}}
+{{- $ports := include "aurora-mysql.endpoints" . | fromYaml -}}
+cluster:
+  # Below the volume's top directory, whose mode tells the kubelet that it needn't change the files' modes again.
+  data_dir: /var/lib/aurora-mysql/data/cluster
+  engine_version: {{ .Values.engineVersion | quote }}
+  log_to_stderr: true
+endpoints:
+  host: 0.0.0.0
+  port: {{ $ports.writer }}
+  reader_host: 0.0.0.0
+  reader_port: {{ $ports.reader }}
+  routing: true
+  routing_host: 0.0.0.0
+  routing_port: {{ $ports.routing }}
+  postgresql_port: {{ $ports.postgresql | default -1 }}
+  postgresql_reader_port: {{ get $ports "postgresql-reader" | default 0 }}
+admin:
+  user: {{ toJson .Values.admin.user }}
+  password_file: /etc/aurora-mysql/admin/password
+tls:
+  enabled: true
+  cert: /etc/aurora-mysql/tls/tls.crt
+  key: /etc/aurora-mysql/tls/tls.key
+  require_secure_transport: {{ .Values.tls.required }}
+metrics:
+  host: 0.0.0.0
+  port: 9104
+manager:
+  enabled: false
+machines:
+  port: 3310
+  peers: ""
+  secret_file: /etc/aurora-mysql/peers/secret
+{{- if .Values.encryption.enabled }}
+encryption:
+  key: local:/etc/aurora-mysql/encryption/key
+{{- end }}
+{{- if .Values.backup.url }}
+chunk_store:
+  url: {{ toJson .Values.backup.url }}
+  endpoint: {{ toJson .Values.backup.endpoint }}
+  region: {{ toJson .Values.backup.region }}
+  allow_http: {{ .Values.backup.allowHttp }}
+  {{- if .Values.backup.existingSecret }}
+  credentials_file: /etc/aurora-mysql/bucket/credentials
+  {{- end }}
+  {{- if .Values.backup.existingCaSecret }}
+  ca: /etc/aurora-mysql/bucket-ca/ca.crt
+  {{- end }}
+  {{- if .Values.restore.from }}
+  restore_from: {{ toJson .Values.restore.from }}
+  restore_to: {{ toJson .Values.restore.to }}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* All settings as JSON, with an empty list of peers, so that they don't change with the number of readers. */}}
+{{- define "aurora-mysql.settings" -}}
+{{- if and .Values.restore.from (has (trimSuffix "/" .Values.backup.url) (list "" (trimSuffix "/" .Values.restore.from))) -}}
+{{- fail "restore.from needs backup.url: another, empty path for the new cluster's own backup." -}}
+{{- end -}}
+{{- $fixed := include "aurora-mysql.fixedSettings" . | fromYaml -}}
+{{- $all := include "aurora-mysql.defaultSettings" . | fromYaml | mergeOverwrite (deepCopy $fixed) -}}
+{{- range $section, $settings := .Values.settings -}}
+{{- $merged := get $all $section | default dict -}}
+{{- range $key, $value := $settings -}}
+{{- if hasKey (get $fixed $section | default dict) $key -}}
+{{- fail (printf "settings.%s.%s is set by the chart. See values.yaml for the values that affect it." $section $key) -}}
+{{- end -}}
+{{- $_ := set $merged $key $value -}}
+{{- end -}}
+{{- $_ := set $all $section $merged -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
