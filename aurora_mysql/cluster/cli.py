@@ -53,10 +53,11 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import find_managed_config
 from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
+from aurora_mysql.cluster.state.waiting_reason import WaitingReason
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.aws_environment import undo_exports
-from aurora_mysql.util.private_files import keep_files_private
+from aurora_mysql.util.private_files import check_owner, keep_files_private
 from aurora_mysql.util.threads import ThreadPool
 
 log = logging.getLogger(__name__)
@@ -319,8 +320,15 @@ def _detach_from_terminal() -> None:
     log.warning("the terminal was closed; the cluster keeps running until `aurora-mysql stop`")
 
 
+def _check_not_waiting(directory: DataDir) -> None:
+    check_owner(directory.root)
+    if reason := WaitingReason(directory).read():
+        raise ControlError(f"this machine is waiting for its cluster: {reason}")
+
+
 def _call_supervisor(options: argparse.Namespace, request: Request[R], *, timeout_s: float = 120.0) -> R:
     directory = DataDir(_load_config(options).data_dir)
+    _check_not_waiting(directory)
     directory.load()
     process_info = directory.find_process("supervisor")
     if process_info is None:
@@ -339,6 +347,7 @@ def _call_supervisor(options: argparse.Namespace, request: Request[R], *, timeou
 def _status(options: argparse.Namespace) -> int:
     config = _load_config(options)
     directory = DataDir(config.data_dir)
+    _check_not_waiting(directory)
     state = directory.load()
     if directory.find_process("supervisor") is None:
         document = asyncio.run(fetch_unsupervised_status(directory, config, state))

@@ -1,13 +1,13 @@
-"""The health checks for load balancers: ``/writer``, ``/reader`` and ``/health``."""
+"""The health checks for load balancers, and ``/ready`` and ``/live`` for programs that restart machines."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
 from urllib.parse import parse_qs
 
-PATHS = ("/writer", "/reader", "/health")
+PATHS = ("/writer", "/reader", "/health", "/ready", "/live")
 
 InstanceReport = Mapping[str, object]
 #: Fetches the report of one instance; None if the instance does not answer.
@@ -34,7 +34,7 @@ class HealthQuery:
 
     def matches(self, report: InstanceReport) -> bool:
         """Return whether this instance is what is asked for. A lag that was not measured yet exceeds any limit."""
-        if report["state"] != "available" or self.path not in ("/health", f"/{report['role']}"):
+        if report["state"] != "available" or self.path not in ("/health", "/ready", f"/{report['role']}"):
             return False
         return self.max_lag_ms is None or (
             isinstance(lag_ms := report["lag_ms"], int | float) and lag_ms <= self.max_lag_ms
@@ -43,14 +43,24 @@ class HealthQuery:
 
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
-    """Answers for the instances of one cluster. `probes` returns a new probe for each instance."""
+    """Answers for the instances of one cluster.
+
+    Attributes:
+        probes: returns a new probe for each instance.
+        ask_supervisor: returns whether the supervisor finds the machine ready, or None if it does not answer.
+    """
 
     cluster_id: str
     probes: Callable[[], Iterable[Probe]]
+    ask_supervisor: Callable[[], Awaitable[bool | None]]
 
     async def passes(self, query: HealthQuery) -> bool:
         """Return True as soon as one instance matches, so that a stalled instance can't delay the answer."""
         if query.cluster_id not in (None, self.cluster_id):
+            return False
+        if query.path == "/live":
+            return await self.ask_supervisor() is not None
+        if query.path == "/ready" and not await self.ask_supervisor():
             return False
         tasks = [asyncio.create_task(probe) for probe in self.probes()]
         try:

@@ -17,6 +17,7 @@ from aurora_mysql.util.threads import NoThreadError, start_thread
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _MAX_NAME_LENGTH = 253
 _REFRESH_S = 1.0
+_DISCARD_PORT = 9
 
 
 def is_ip_address(address: str) -> bool:
@@ -99,11 +100,32 @@ class _CachedName:
 _cached_name = functools.lru_cache(maxsize=256)(_CachedName)
 
 
-def resolve(address: str, timeout_s: float) -> str:
-    """Return the IP address of another machine. Raises OSError if its name has never resolved."""
-    return address if is_ip_address(address) else _cached_name(address).address().result(timeout_s)
+def resolve(address: str, timeout_s: float, announced: str = "") -> str:
+    """Return the IP address of another machine. Raises OSError if its name has never resolved.
+
+    An `announced` address takes precedence. The name is still looked up, so that it is current when that has expired.
+    """
+    if is_ip_address(address):
+        return address
+    lookup = _cached_name(address).address()
+    return announced or lookup.result(timeout_s)
 
 
-async def resolve_async(address: str) -> str:
+async def resolve_async(address: str, announced: str = "") -> str:
     """Return what :func:`resolve` returns, without blocking the event loop."""
-    return address if is_ip_address(address) else await asyncio.wrap_future(_cached_name(address).address())
+    if is_ip_address(address):
+        return address
+    lookup = _cached_name(address).address()
+    return announced or await asyncio.wrap_future(lookup)
+
+
+async def is_local_address(address: str) -> bool:
+    """Return whether an IP address or a host name leads to this machine. A name that doesn't resolve does not."""
+    try:
+        resolved = ipaddress.ip_address(await resolve_async(address))
+        # Binding proves nothing on a host that may bind any address. A datagram socket connects without a packet.
+        with socket.socket(socket.AF_INET6 if resolved.version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.connect((str(resolved), _DISCARD_PORT))
+            return resolved.is_loopback or ipaddress.ip_address(probe.getsockname()[0]) == resolved
+    except OSError:
+        return False

@@ -4,7 +4,8 @@
     authority.pem, authority.key   the cluster's certificate authority
     own.pem, own.key               this machine's certificate
     peers/, trusted-*.pem          the other machines' certificates (pinned_certificates.py)
-    removed                        exists once this machine has been removed from the cluster
+    announced.json                 the other machines' recent IP addresses (announced_addresses.py)
+    removed                        exists once this machine has been removed; says "expired" if it may join again
 
 A cluster on one machine has no such folder.
 """
@@ -22,6 +23,8 @@ from pathlib import Path
 
 from aurora_mysql.core._native import MachineTls, TlsError
 from aurora_mysql.errors import ConfigError, VolumeFormatError
+from aurora_mysql.network.addresses import is_ip_address, resolve, resolve_async
+from aurora_mysql.network.announced_addresses import AnnouncedAddresses
 from aurora_mysql.network.pinned_certificates import PinnedCertificates
 from aurora_mysql.network.roster import Machine, Roster
 from aurora_mysql.util import path_checks
@@ -31,6 +34,7 @@ from aurora_mysql.util.durable_files import write_durably
 FORMAT_VERSION = 1
 #: Versions of the protocol between machines. A release supports its own and the previous one.
 PROTOCOL_VERSIONS = (1,)
+_EXPIRED = b"expired"
 
 
 class NodeDirectory:
@@ -40,6 +44,8 @@ class NodeDirectory:
         self.directory = root / "machine"
         self.roster_path = self.directory / "roster.json"
         self.pinned = PinnedCertificates(self.directory)
+        self.announced = AnnouncedAddresses(self.directory / "announced.json")
+        self._removed_path = self.directory / "removed"
         self._lock = threading.Lock()
         self._cached: tuple[tuple[int, int], str, Roster] | None = None
 
@@ -66,12 +72,31 @@ class NodeDirectory:
     def own_machine(self) -> Machine:
         return next(machine for machine in self.roster.machines if machine.name == self.name)
 
-    def mark_removed(self) -> None:
-        write_durably(self.directory / "removed", b"")
+    def resolve(self, address: str, timeout_s: float) -> str:
+        """Return the IP address of the machine with this address. Raises OSError if it has never been known."""
+        return resolve(address, timeout_s, self._find_announced(address))
+
+    async def resolve_async(self, address: str) -> str:
+        """Return what :meth:`resolve` returns, without waiting for a name server on the event loop."""
+        return await resolve_async(address, self._find_announced(address))
+
+    def _find_announced(self, address: str) -> str:
+        return "" if is_ip_address(address) else self.announced.find(address)
+
+    def mark_removed(self, *, has_expired: bool) -> None:
+        write_durably(self._removed_path, _EXPIRED if has_expired else b"")
+
+    def mark_member(self) -> None:
+        self._removed_path.unlink(missing_ok=True)
+
+    @property
+    def has_expired(self) -> bool:
+        """True if the cluster has removed this machine only because it was lost for too long."""
+        return path_checks.exists(self._removed_path) and self._removed_path.read_bytes() == _EXPIRED
 
     def check_member(self) -> None:
         """Raises ConfigError when this machine was removed."""
-        if path_checks.exists(self.directory / "removed"):
+        if path_checks.exists(self._removed_path):
             raise ConfigError(f"{self.name} was removed from the cluster: to rejoin, use an empty data directory")
 
     def _current(self) -> tuple[tuple[int, int], str, Roster]:

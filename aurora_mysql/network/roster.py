@@ -9,7 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.errors import ConfigError
 
@@ -19,6 +19,8 @@ ZONES = ("az-a", "az-b", "az-c")
 ZONE_QUORUM = 2
 #: The number of consecutive ports that a machine uses.
 PORTS = 5
+HEALTH_PORT_OFFSET = 4
+_MAX_EXPIRED = 64
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,39}")
 
 
@@ -44,6 +46,7 @@ class RosterDocument(TypedDict):
     kept_by: Sequence[str]
     moves: int
     invitations: Sequence[tuple[str, float]]
+    expired: NotRequired[Sequence[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +76,7 @@ class Machine:
 
     @property
     def health_port(self) -> int:
-        return self.port + 4
+        return self.port + HEALTH_PORT_OFFSET
 
     def to_json(self) -> MachineDocument:
         return {
@@ -110,6 +113,7 @@ class Roster:
         kept_by: the owner of each zone, which has or is receiving its copies and chunks.
         moves: the number of changes to `kept_by`.
         invitations: the digests of the join secrets, with their expiry (Unix seconds).
+        expired: the certificates of the machines that were last removed for having been lost too long.
     """
 
     version: tuple[int, int, int]
@@ -119,6 +123,7 @@ class Roster:
     kept_by: tuple[str, ...]
     moves: int = 0
     invitations: tuple[tuple[str, float], ...] = ()
+    expired: tuple[str, ...] = ()
 
     def find(self, name: str) -> Machine | None:
         return next((machine for machine in self.machines if machine.name == name), None)
@@ -186,6 +191,10 @@ class Roster:
     def without(self, names: Collection[str]) -> Roster:
         return replace(self, machines=tuple(machine for machine in self.machines if machine.name not in names))
 
+    def expire(self, machine: Machine) -> Roster:
+        """Return this roster without a machine that owns no zone, and with a note that it may join again."""
+        return replace(self.without([machine.name]), expired=(*self.expired, machine.certificate)[-_MAX_EXPIRED:])
+
     def switch_region(self, region: str) -> Roster:
         changed = replace(self, region=region)
         if not changed.eligible_machines():
@@ -214,6 +223,7 @@ class Roster:
             "kept_by": self.kept_by,
             "moves": self.moves,
             "invitations": self.invitations,
+            "expired": self.expired,
         }
 
     @classmethod
@@ -223,7 +233,9 @@ class Roster:
         machines = tuple(map(Machine.from_json, document["machines"]))
         invitations = tuple((str(digest), float(until_s)) for digest, until_s in document["invitations"])
         kept = tuple(document["kept_by"]), int(document["moves"])
-        return cls((generation, term, count), document["founder"], document["region"], machines, *kept, invitations)
+        version = generation, term, count
+        expired = tuple(document.get("expired", ()))
+        return cls(version, document["founder"], document["region"], machines, *kept, invitations, expired)
 
 
 def check_names(name: str, region: str, zone: str) -> None:

@@ -19,8 +19,8 @@ from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_values import parse_amount
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.peer_list import normalize_address
 from aurora_mysql.errors import ConfigError
-from aurora_mysql.network.addresses import is_ip_address
 from aurora_mysql.network.roster import ZONE_QUORUM
 
 _POLL_S = 0.3
@@ -38,8 +38,7 @@ def add_node_options(parser: argparse.ArgumentParser) -> None:
 
 
 def parse_node_options(options: argparse.Namespace) -> NodeOptions:
-    address = options.address if is_ip_address(options.address) else options.address.lower().removesuffix(".")
-    return NodeOptions(address, options.name, options.zone, options.region)
+    return NodeOptions(normalize_address(options.address), options.name, options.zone, options.region)
 
 
 class FleetCommands:

@@ -18,6 +18,7 @@ from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.cluster.state.waiting_reason import WaitingReason
 from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S, has_processes, stop_cluster, stop_manager
 from aurora_mysql.cluster.supervisor.upgrade import upgrade
 from aurora_mysql.errors import ConfigError
@@ -66,7 +67,9 @@ class ServiceCommands:
     def stop(self, options: argparse.Namespace) -> int:
         config = self._load_config(options)
         directory = DataDir(config.data_dir)
-        if directory.exists() or not path_checks.exists(ManagerDir(directory).root):
+        if directory.exists() or not (
+            path_checks.exists(ManagerDir(directory).root) or WaitingReason(directory).read()
+        ):
             directory.load()  # explains what is wrong with the directory
         if not has_processes(directory):
             print(f"nothing is running on {directory.root}")

@@ -8,10 +8,13 @@ import logging
 import os
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from aurora_mysql.cluster.bootstrap.peer import PeerBootstrap, StoppedError
+from aurora_mysql.cluster.bootstrap.unfinished import UnfinishedAttempt
 from aurora_mysql.cluster.commands.background import (
     READY_LINE,
     StartOptions,
@@ -35,7 +38,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import OFF, ClusterConfig
-from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir, lock_file
 from aurora_mysql.cluster.state.first_start import FirstStart
 from aurora_mysql.cluster.state.instance_list import check_free, choose_ports, plan_members, read_configured_tiers
 from aurora_mysql.cluster.state.manager_dir import MANAGER
@@ -110,7 +113,8 @@ async def start(
     """Run the cluster until `stop` is set. Print one line per endpoint, then ``ready``.
 
     With `token`, a new data directory joins that token's cluster. With an address in `own`, this machine becomes the
-    first of a multi-machine cluster. With `must_exist`, no new cluster is created. `start_options` are saved for
+    first of a multi-machine cluster. With `[machines] peers`, the machine first waits for those.
+    With `must_exist`, no new cluster is created. `start_options` are saved for
     `restart`. With `keep_instances`, none is added or removed. Progress goes to standard error.
 
     Raises:
@@ -123,14 +127,21 @@ async def start(
     if os.environ.pop(_REEXEC_VARIABLE, ""):
         readers = None  # keep the current number of readers
     source = TokenSource(token) if isinstance(token, str) else token
-    if must_exist and not source and not directory.exists():
+    if must_exist and not (source or config.peers) and not directory.exists():
         raise ConfigError(
             f"there is no cluster in {directory.root}: is its disk mounted? `aurora-mysql init` creates or joins one"
         )
     if (paused := PausedState.receive()) is not None:
         (state, root), is_first_node = _prepare_resume(config, paused), False
     else:
-        state, root, is_first_node = await _prepare(config, readers, make_volume, output, own, source, keep_instances)
+        try:
+            async with _meet_peers(config, own, source, stop, may_create=not must_exist) as (own, cluster_id):
+                state, root, is_first_node = await _prepare(
+                    config, readers, make_volume, output, own, source, keep_instances, cluster_id
+                )
+        except StoppedError as stopped:
+            print_progress(str(stopped))
+            return
         if start_options is not None:
             start_options.save(directory)
     print_progress(f"starting {', '.join(spec.id for spec in state.members)} (logs are in {directory.logs})")
@@ -174,7 +185,7 @@ async def start(
             output(f"API and console: {url}")
         elif config.manager:
             print_progress(f"the API and the console are not available: see {directory.log(MANAGER)}")
-        if is_first_node and supervisor.fleet is not None:
+        if is_first_node and supervisor.fleet is not None and not config.peers:
             await _print_join_command(supervisor.fleet, output)
         output(READY_LINE)
         if is_detached():
@@ -184,6 +195,9 @@ async def start(
     await running
     if supervisor.should_reexec:
         log.info("restarting with the installed release")
+        subprocesses.reexec({_REEXEC_VARIABLE: "1"})
+    if config.peers and node_dir.has_expired and not stop.is_set():
+        log.info("the cluster has removed this machine while it was lost; restarting to join again")
         subprocesses.reexec({_REEXEC_VARIABLE: "1"})
     node_dir.check_member()
     if supervisor.suspended and supervisor.key_monitor is not None:
@@ -207,8 +221,27 @@ async def initialise(config: ClusterConfig, *, readers: int | None, own: NodeOpt
     directory = DataDir(config.data_dir)
     if directory.exists():
         raise ConfigError(f"{directory.root} already contains a cluster: run it with `aurora-mysql start`")
-    state, _, _ = await _prepare(config, readers, create_volume, _print_line, own, token)
+    async with _meet_peers(config, own, token, asyncio.Event(), may_create=True) as (own, cluster_id):
+        state, _, _ = await _prepare(config, readers, create_volume, _print_line, own, token, cluster_id=cluster_id)
     _print_line(f"cluster id: {state.cluster_id}")
+
+
+@asynccontextmanager
+async def _meet_peers(
+    config: ClusterConfig, own: NodeOptions, token: TokenSource, stop: asyncio.Event, *, may_create: bool
+) -> AsyncIterator[tuple[NodeOptions, str]]:
+    """Wait for the configured peers, if any. Yield this machine's options, and the id for a cluster that it creates."""
+    directory = DataDir(config.data_dir)
+    if not config.peers or (token and not directory.exists()):
+        yield own, ""
+        return
+    if not directory.exists() and not UnfinishedAttempt(directory).read_cluster_id():
+        directory.check_unused()
+    directory.prepare_run()
+    directory.lock_supervisor().close()
+    with lock_file(directory.run / "peers.lock", f"another process is already starting in {directory.root}"):
+        founding = await PeerBootstrap(config, directory, stop, print_progress).run(own, may_create=may_create)
+        yield (own, "") if founding is None else (founding.own, founding.cluster_id)
 
 
 async def _prepare(
@@ -219,8 +252,9 @@ async def _prepare(
     own: NodeOptions,
     token: TokenSource,
     keep_instances: bool = False,
+    cluster_id: str = "",
 ) -> tuple[ClusterState, RootKey | None, bool]:
-    """Create, join or check the data directory.
+    """Create, join or check the data directory. A peer that founds the cluster gives the `cluster_id` for a new one.
 
     Returns:
         The cluster state, the root key, and whether this call enabled multi-machine mode.
@@ -250,6 +284,10 @@ async def _prepare(
     elif own != NodeOptions():
         raise ConfigError("--name, --zone and --region apply only to multi-machine clusters: add --address or --join")
     state = directory.initialise(config) if fresh else directory.load(config)
+    if cluster_id and fresh:
+        state.cluster_id = cluster_id
+    if cluster_id and not state.members:
+        state.instance_prefix = own.name  # as after it has been emptied and has joined again
     root, keyring = _obtain_root_key(config, directory, state, fresh=fresh)
     directory.prepare_run()
     directory.restrict_external_paths(state)
@@ -282,6 +320,7 @@ async def _prepare(
     ):
         check_volume(directory, state)
     directory.save(state)
+    UnfinishedAttempt(directory).finish()
     if is_first_node:
         bootstrap_first_node(config, directory, state, own)
     if fresh and not password:

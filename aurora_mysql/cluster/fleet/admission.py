@@ -1,12 +1,13 @@
-"""Pure functions on the roster that admit a machine, replace a lost one, or revoke join tokens."""
+"""Pure functions on the roster that admit a machine, replace or remove a lost one, or revoke join tokens."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import math
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from aurora_mysql.errors import ConfigError
-from aurora_mysql.network.roster import PORTS, Machine, Roster
+from aurora_mysql.network.roster import PORTS, ZONES, Machine, Roster
 
 
 def find_predecessor(roster: Roster, address: str, port: int, lost: Collection[str]) -> Machine | None:
@@ -40,7 +41,20 @@ def admit(roster: Roster, new: Machine, lost: Collection[str]) -> Roster:
     # A machine that reuses the name is treated as the old one with an empty disk, so the writer rebuilds its copies.
     # Incrementing `moves` also makes the writer send the checkpoints, and rebuilds etcd, whose member lost its files.
     machines = tuple(new if machine == old else machine for machine in roster.machines)
-    return replace(roster, machines=machines, moves=roster.moves + 1)
+    return replace(roster, machines=machines, moves=roster.moves + (old in roster.zone_owners()))
+
+
+def check_zone_has_machine(roster: Roster, zone: str) -> None:
+    """Raise ConfigError if a machine that is meant to run only readers would get the data of its zone."""
+    if roster.preferred_owner(zone).zone != zone:
+        raise ConfigError(f"the machine that stores {zone} must join first")
+
+
+def find_expired(roster: Roster, lost_s: Mapping[str, float], timeout_s: float) -> Machine | None:
+    """Return a machine of the writer's region that has been lost for `timeout_s`, and that no zone needs."""
+    needed = {*roster.zone_owners(), *map(roster.preferred_owner, ZONES)}
+    unneeded = (machine for machine in roster.eligible_machines() if machine not in needed)
+    return next((machine for machine in unneeded if lost_s.get(machine.name, -math.inf) >= timeout_s), None)
 
 
 def revoke(roster: Roster, digest: str | None, now_s: float) -> Roster:

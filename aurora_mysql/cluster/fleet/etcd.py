@@ -53,7 +53,8 @@ def client_endpoint(machine: Machine) -> EtcdEndpoint:
 def open_term_store(config: ClusterConfig, node_dir: NodeDirectory, cluster_id: str) -> TermStore:
     if not config.etcd:
         nearest = sorted(voters(node_dir.roster), key=lambda machine: machine.name != node_dir.name)
-        return TermStore(cluster_id, [client_endpoint(machine) for machine in nearest], node_dir.client_context)
+        members = [client_endpoint(machine) for machine in nearest]
+        return TermStore(cluster_id, members, node_dir.client_context, resolve=node_dir.resolve)
     tls = create_client_context(config.etcd_ca or None)
     if config.etcd_cert:
         tls.load_cert_chain(config.etcd_cert, config.etcd_key or None)

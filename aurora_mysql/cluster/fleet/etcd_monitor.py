@@ -159,7 +159,9 @@ class _Probes:
         self.name = etcd.etcd_name(node_dir.roster)
         self.cluster = etcd.open_term_store(config, node_dir, cluster_id)
         self.members = {
-            machine.name: TermStore(cluster_id, [etcd.client_endpoint(machine)], node_dir.client_context, _MAX_READ_S)
+            machine.name: TermStore(
+                cluster_id, [etcd.client_endpoint(machine)], node_dir.client_context, _MAX_READ_S, node_dir.resolve
+            )
             for machine in (() if config.etcd else etcd.voters(node_dir.roster))
         }
         self.health: EtcdHealth | None = None

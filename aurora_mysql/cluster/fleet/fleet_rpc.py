@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import NotRequired, Protocol, TypedDict, Unpack
 
 from aurora_mysql.cluster.fleet.reports import ReportDocument
+from aurora_mysql.cluster.fleet.signed_messages import SignedMessage
 from aurora_mysql.cluster.process.instance_rpc import CheckpointResult
 from aurora_mysql.cluster.process.methods import method, strict_method
 from aurora_mysql.cluster.state.custom_endpoints import ForwardedEndpoint
@@ -23,11 +24,12 @@ class JoinRequest(TypedDict):
     """A new machine sends this before it is authenticated, so any key may be missing or have another type.
 
     Attributes:
-        secret: the secret of its join token.
+        secret: the secret of its join token; empty in the signed request of a peer.
         key: its public key.
         cluster: the cluster's name in its configuration.
         versions: the protocol versions that it speaks.
         formats: the formats that it can read.
+        position: only from a peer: its index in `[machines] peers`.
     """
 
     secret: str
@@ -40,6 +42,7 @@ class JoinRequest(TypedDict):
     name: str
     zone: str
     region: str
+    position: NotRequired[int]
 
 
 class JoinResponse(TypedDict):
@@ -111,6 +114,14 @@ class PeerRpc(Protocol):
     @strict_method
     def join(self, *, request: JoinRequest) -> JoinResponse:
         """Admit a machine that has a valid join token."""
+
+    @strict_method
+    def answer_peer(self, *, signed: SignedMessage) -> SignedMessage:
+        """Answer a `PeerRequest` of peer_messages.py. Its sender is not authenticated yet."""
+
+    @strict_method
+    def admit_peer(self, *, request: JoinRequest) -> JoinResponse:
+        """Admit a machine whose signature a member has checked."""
 
 
 class GatewayRpc(Protocol):

@@ -10,11 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hmac
-import json
 import logging
 import random
 import resource
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Unpack
@@ -24,10 +23,11 @@ from aurora_mysql.cluster.fleet.fleet_rpc import GatewayPorts, GatewayRoutes, Ga
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.fleet.tunnel_relay import TunnelRelay
-from aurora_mysql.cluster.fleet.tunnels import StreamPair, TunnelHeader, encode_line
+from aurora_mysql.cluster.fleet.tunnels import HEADER_TIMEOUT_S, StreamPair, TunnelHeader, encode_line, read_header
 from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
+from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer, Handlers
-from aurora_mysql.cluster.process.status import try_call_process
+from aurora_mysql.cluster.process.status import fetch_readiness, try_call_process
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import MANAGER_PEERS
@@ -47,7 +47,7 @@ log = logging.getLogger(__name__)
 
 #: The name under which the gateway publishes its control port.
 GATEWAY_CONTROL = f"{GATEWAY}.control"
-_HEADER_TIMEOUT_S, _JOIN_TIMEOUT_S, _HEALTH_TIMEOUT_S = 5.0, 20.0, 1.0
+_JOIN_TIMEOUT_S, _HEALTH_TIMEOUT_S = 20.0, 1.0
 _MAX_CONNECTIONS, _LISTEN_RETRY_S = 20_000, 5.0
 _MAX_UNAUTHENTICATED = 16
 
@@ -90,7 +90,9 @@ class Gateway:
         self._tunnels: dict[asyncio.Task[object], tuple[str, str]] = {}
         self._relay = TunnelRelay()
         self._retiring = asyncio.Event()
-        self._health = MetricsServer(None, health=HealthCheck(self._state.cluster_id, self._probes))
+        self._health = MetricsServer(
+            None, health=HealthCheck(self._state.cluster_id, self._probes, partial(fetch_readiness, directory))
+        )
         self.handlers = Handlers(GatewayRpc.route.bind(self._route), GatewayRpc.retire.bind(self._retire))
 
     async def run(self) -> None:
@@ -107,6 +109,7 @@ class Gateway:
         redo = ConnectionServer("redo", self._proxy_redo)
         links = ConnectionServer("link", self._proxy_link, max_connections=_MAX_CONNECTIONS)
         control = ControlServer(self.handlers.handle, self._token)
+        self._node_dir.announced.clear()
         await listener.start(listen_address(own.address), own.port)
         self._redo_port = await redo.start()
         self._link_port = await links.start(backlog=1024)
@@ -251,7 +254,7 @@ class Gateway:
 
     async def _proxy_link(self, reader: asyncio.StreamReader, link: asyncio.StreamWriter) -> None:
         """Tunnel a link from the router or a forwarding reader to the machine that its header names."""
-        request = await _read_header(reader)
+        request = await read_header(reader)
         token, machine = str(request.pop("token", "")), str(request.pop("machine", ""))
         if not hmac.compare_digest(token.encode(), self._token.encode()):
             raise ValueError("wrong cluster token")
@@ -296,14 +299,16 @@ class Gateway:
     async def _serve_machine(self, tls: MachineTls, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tune_socket(writer.get_extra_info("socket"))
         remote = MachineStream(reader, writer, tls.accept())
-        async with asyncio.timeout(_HEADER_TIMEOUT_S):
+        async with asyncio.timeout(HEADER_TIMEOUT_S):
             certificate = fingerprint(await remote.shake_hands())
         if not certificate:
             await self._serve_unauthenticated(remote)
             return
-        request = await _read_header(remote)
+        request = await read_header(remote)
         roster = self._node_dir.roster
         machine = roster.find_by_certificate(certificate)
+        if machine is not None and (address := request.get("address")):
+            self._node_dir.announced.record(machine.address, address)
         if machine is None:  # signed by the cluster's CA, so it is a former member or has only just joined
             remote.write(
                 encode_line({"refused": "this machine is not a member of the cluster", "roster": roster.to_json()})
@@ -350,17 +355,22 @@ class Gateway:
         return {"writer": client_port, "reader": client_port, "redo": redo_port}.get(request.get("to", ""), 0)
 
     async def _serve_unauthenticated(self, remote: MachineStream) -> None:
-        """Serve a peer without a certificate. It may only ask to join, and the supervisor checks its join token."""
+        """Serve a peer without a certificate. The supervisor checks its join token, or the signature of its request."""
         if self._unauthenticated >= _MAX_UNAUTHENTICATED:
             return
         self._unauthenticated += 1
         try:
-            header = await _read_header(remote)
-            if header.get("to") != "join" or not isinstance(header.get("request"), dict):
+            header = await read_header(remote)
+            request: Request[Mapping[str, object]]
+            if header.get("to") == "join" and isinstance(header.get("request"), dict):
+                request = PeerRpc.join(request=header["request"])
+            elif header.get("to") == "peer" and "signed" in header:
+                request = PeerRpc.answer_peer(signed=header["signed"])
+            else:
                 raise ControlError("a client certificate is required")
             control = await ControlClient.connect(self._target_port({"to": "supervisor"}), self._token)
             try:
-                answer = await control.call(PeerRpc.join(request=header["request"]), timeout_s=_JOIN_TIMEOUT_S)
+                answer = await control.call(request, timeout_s=_JOIN_TIMEOUT_S)
                 remote.write(encode_line(answer))
             finally:
                 control.close()
@@ -368,18 +378,6 @@ class Gateway:
             remote.write(encode_line({"refused": str(error)}))
         finally:
             self._unauthenticated -= 1
-
-
-async def _read_header(reader: asyncio.StreamReader | MachineStream) -> TunnelHeader:
-    async with asyncio.timeout(_HEADER_TIMEOUT_S):
-        line = await reader.readline()
-    try:
-        header: TunnelHeader | None = json.loads(line)
-    except RecursionError:
-        header = None
-    if not isinstance(header, dict):
-        raise ValueError("malformed request")
-    return header
 
 
 def _describe_client(client: asyncio.StreamWriter) -> TunnelHeader:

@@ -11,10 +11,13 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from aurora_mysql.cluster.fleet import election, join
-from aurora_mysql.cluster.fleet.fleet_rpc import PeerRpc, TermFields
+from aurora_mysql.cluster.fleet.fleet_rpc import JoinResponse, PeerRpc, TermFields
+from aurora_mysql.cluster.fleet.peer_messages import PeerRequest, PeerState, describe_wrong_target
+from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.reconciler import Reconciler
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, ReportDocument
 from aurora_mysql.cluster.fleet.roster_controller import RosterController, find_blocking_reason
+from aurora_mysql.cluster.fleet.signed_messages import SignedMessage, WrongSecretError, open_request, read_secret
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError
 from aurora_mysql.cluster.members.group import InstanceGroup, request_checkpoint
@@ -31,13 +34,15 @@ from aurora_mysql.cluster.process.status_document import (
 )
 from aurora_mysql.cluster.process.supervisor_rpc import MachinesRpc, RegionPromotion, SupervisorRpc
 from aurora_mysql.cluster.state import region_promotion
+from aurora_mysql.cluster.state.peer_list import parse_peers
+from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import ZONES
 
 log = logging.getLogger(__name__)
 
 _WRITER_METHODS = (
     *list_methods(WriterRpc),
-    *(SupervisorRpc.failover, SupervisorRpc.volume, PeerRpc.join),
+    *(SupervisorRpc.failover, SupervisorRpc.volume, PeerRpc.join, PeerRpc.admit_peer),
     *(MachinesRpc.invite, MachinesRpc.revoke, MachinesRpc.machine_remove, MachinesRpc.region_switch),
 )
 _FORWARD_TIMEOUT_S, _REGION_PROMOTE_TIMEOUT_S = 90.0, 3600.0
@@ -57,12 +62,15 @@ class FleetRequests:
     ) -> None:
         self._group, self._fleet, self._node_dir = group, fleet, fleet.node_dir
         self._reconciler, self._make_writer = reconciler, make_writer
+        self._problems = ProblemLog(log)
         self._handlers = Handlers(
             PeerRpc.report.bind(self._report),
             PeerRpc.checkpoint.bind(self._take_checkpoint),
             PeerRpc.take_over.bind(self._take_over),
             PeerRpc.keep_password.bind(self._save_password),
             PeerRpc.join.bind(roster_controller.join),
+            PeerRpc.admit_peer.bind(roster_controller.join),
+            PeerRpc.answer_peer.bind(self._answer_peer),
             MachinesRpc.machines.bind(self.machines),
             MachinesRpc.region_promote.bind(self._promote_region),
             MachinesRpc.invite.bind(roster_controller.create_join_token),
@@ -91,6 +99,37 @@ class FleetRequests:
                 "the token has expired, was revoked, or belongs to another cluster:"
                 " `aurora-mysql machine add` prints a new one"
             )
+
+    async def _answer_peer(self, signed: SignedMessage) -> SignedMessage:
+        path = self._group.config.secret_file
+        try:
+            if not path:
+                raise WrongSecretError("it has no [machines] secret_file")
+            exchange, request = open_request(read_secret(path), self._node_dir.own_machine.certificate, signed)
+        except WrongSecretError as error:
+            raise ControlError(str(error)) from None
+        except ConfigError as error:
+            self._problems.report("secret", logging.ERROR, "no peer can join: %s", error)
+            raise ControlError("it can't read its secret") from None
+        try:
+            return exchange.sign("answer", await self._serve_peer(request))
+        except (ControlError, ConfigError) as error:
+            return exchange.sign("answer", {"refused": str(error)})
+
+    async def _serve_peer(self, request: PeerRequest) -> PeerState | JoinResponse:
+        own = self._node_dir.own_machine
+        if refusal := describe_wrong_target(request, own.address):
+            raise ControlError(refusal)
+        if "join" in request:
+            return await self.handle(PeerRpc.admit_peer(request=request["join"]))
+        state: PeerState = {
+            "phase": "member",
+            "peers": parse_peers(self._group.config.peers),
+            "cluster_id": self._group.state.cluster_id,
+            "has_writer": self._fleet.writer is not None,
+            "stores_zone": own in self._node_dir.roster.zone_owners(),
+        }
+        return state
 
     def _should_forward(self, request: Request[object]) -> bool:
         return request.is_for(*_WRITER_METHODS) and self._group.writer() is None

@@ -16,7 +16,7 @@ import ssl
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from aurora_mysql.cluster.fleet.admission import find_predecessor
+from aurora_mysql.cluster.fleet.admission import check_zone_has_machine, find_predecessor
 from aurora_mysql.cluster.fleet.etcd import check_etcd
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest, JoinResponse
 from aurora_mysql.cluster.fleet.tunnels import encode_line
@@ -138,8 +138,8 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
     """
     if ManagerDir(directory).state_path.exists():
         raise ConfigError(f"{directory.root} contains another manager's state: join with an empty data directory")
-    key, context = certificates.new_key(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the token pins the certificate instead
+    key = certificates.new_key()
+    context = create_unverified_context()  # the token pins the certificate instead
     try:
         gateway = resolve(token.address, _TIMEOUT_S), token.port
         with context.wrap_socket(socket.create_connection(gateway, _TIMEOUT_S)) as connection:
@@ -147,18 +147,7 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
                 raise ConfigError(f"the server at {token.address} is not the machine that issued this token")
             own = dataclasses.replace(own, address=own.address or connection.getsockname()[0])
             check_address(config, own.address)
-            request: JoinRequest = {
-                "secret": token.secret,
-                "key": certificates.public_key_pem(key),
-                "port": config.machine_port,
-                "cluster": config.name,
-                "versions": PROTOCOL_VERSIONS,
-                "formats": sorted(READABLE_FORMATS),
-                "address": own.address,
-                "name": own.name,
-                "zone": own.zone,
-                "region": own.region,
-            }
+            request: JoinRequest = {**build_request(config, own, key), "secret": token.secret}
             connection.sendall(encode_line({"to": "join", "request": request}))
             with connection.makefile("rb") as lines:
                 received = json.loads(lines.readline())
@@ -167,7 +156,37 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
         raise ConfigError(f"no answer from the cluster at {where}: {describe_error(error)}") from None
     if "refused" in received:
         raise ConfigError(f"the cluster refused the join request: {received['refused']}")
-    answer: JoinResponse = received
+    return install_response(config, directory, received, key)
+
+
+def create_unverified_context() -> ssl.SSLContext:
+    """Return the TLS context of a machine that doesn't know the cluster's authority yet."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def build_request(config: ClusterConfig, own: NodeOptions, key: str) -> JoinRequest:
+    """Return the request of a machine with the private key `key`, without a token's secret."""
+    return {
+        "secret": "",
+        "key": certificates.public_key_pem(key),
+        "port": config.machine_port,
+        "cluster": config.name,
+        "versions": PROTOCOL_VERSIONS,
+        "formats": sorted(READABLE_FORMATS),
+        "address": own.address,
+        "name": own.name,
+        "zone": own.zone,
+        "region": own.region,
+    }
+
+
+def install_response(
+    config: ClusterConfig, directory: DataDir, answer: JoinResponse, key: str, earlier: ClusterState | None = None
+) -> ClusterState:
+    """Store what the cluster has sent to a new member. `earlier` is the state of a former member that has returned."""
     for zone in ZONES:
         (directory.root / "volume" / zone).mkdir(parents=True, exist_ok=True)
     for name, text in answer["files"].items():
@@ -176,12 +195,19 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
     node_dir = NodeDirectory(directory.root)
     node_dir.write_files({"own.pem": answer["certificate"], "own.key": key})
     node_dir.save(answer["name"], Roster.from_json(answer["roster"]))
-    medium = ChunkBackend.from_json(answer["medium"])
-    state = ClusterState(answer["cluster_id"], config.name, medium=medium, root_key_id=answer["root_key_id"])
+    state = earlier or ClusterState(answer["cluster_id"], config.name)
+    state.medium = ChunkBackend.from_json(answer["medium"])
+    state.root_key_id = answer["root_key_id"]
     state.machine = state.instance_prefix = answer["name"]
     state.formats = FormatState.from_json(answer.get("formats", {}), "the cluster")
     directory.save(state)
+    node_dir.mark_member()
     return state
+
+
+def choose_defaults(position: int) -> tuple[str, str]:
+    """Return the name and the zone of the machine at this index of `[machines] peers`."""
+    return f"machine-{position + 1}", ZONES[position % len(ZONES)]
 
 
 def enroll_machine(
@@ -203,6 +229,12 @@ def enroll_machine(
     name, zone, region, address = request["name"], request["zone"], request["region"], request["address"]
     if (old := find_predecessor(roster, address, int(request["port"]), lost)) is not None:
         name, zone, region = name or ("" if old.leaving else old.name), zone or old.zone, region or old.region
+    if (position := request.get("position")) is not None:
+        default_name, default_zone = choose_defaults(position)
+        name = name or ("" if default_name in taken else default_name)
+        zone = zone or default_zone
+        if position >= len(ZONES) and (region or roster.region) == roster.region:
+            check_zone_has_machine(roster, zone)
     name, region = name or next(one for one in numbered if one not in taken), region or roster.region
     zone = zone or roster.emptiest_zone(region)
     check_names(name, region, zone)

@@ -14,6 +14,7 @@ from aurora_mysql.cluster.fleet.reports import Progress, Report, ReportDocument
 from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
 from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
+from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import Machine, Roster
@@ -94,7 +95,10 @@ class Peer:
             await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def _poll(self) -> None:
-        reader, writer = await open_tunnel(self._node_dir, self._machine, "supervisor", timeout_s=self._silence_s)
+        address = listen_address(self._node_dir.own_machine.address)
+        reader, writer = await open_tunnel(
+            self._node_dir, self._machine, "supervisor", timeout_s=self._silence_s, own_address=address
+        )
         writer.write(self._token.encode() + b"\n")
         control = self._control = ControlClient(reader, writer)
         try:

@@ -63,6 +63,8 @@ class ReportDocument(TypedDict, total=False):
     readable_formats: Sequence[str]
     required_formats: Sequence[str]
     active_formats: Sequence[str]
+    reaches: Sequence[str] | None
+    writer_reaches: Sequence[str] | None
     roster: RosterDocument
     revision: int
     held_s: float
@@ -97,6 +99,8 @@ class Report:
         quarantined: the statements that have recently aborted an instance (see quarantine.py).
         processes: its processes and their releases.
         readable_formats, required_formats, active_formats: see state/format_activation.py.
+        reaches: the machines whose supervisor and storage service it reaches; None in an earlier release.
+        writer_reaches: the machines whose storage service its writer reaches; None without one that reports this.
     """
 
     version: tuple[int, int, int]
@@ -119,6 +123,8 @@ class Report:
     readable_formats: tuple[str, ...] = ()
     required_formats: tuple[str, ...] = ()
     active_formats: tuple[str, ...] = ()
+    reaches: tuple[str, ...] | None = None
+    writer_reaches: tuple[str, ...] | None = None
 
     @property
     def formats(self) -> MachineFormats:
@@ -183,6 +189,8 @@ class Report:
             "readable_formats": self.readable_formats,
             "required_formats": self.required_formats,
             "active_formats": self.active_formats,
+            "reaches": self.reaches,
+            "writer_reaches": self.writer_reaches,
         }
 
     @classmethod

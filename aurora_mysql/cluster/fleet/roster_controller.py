@@ -68,6 +68,9 @@ class RosterController:
     def __init__(self, group: InstanceGroup, fleet: FleetState) -> None:
         self._group, self._fleet, self._node_dir = group, fleet, fleet.node_dir
         self._rebuilds = RebuildSchedule()
+        #: When this machine, as the writer's, first found each lost machine lost, by its certificate.
+        self._lost_since_s: dict[str, float] = {}
+        self._lost_term = 0
 
     def is_placed(self) -> bool:
         """Return whether the local writer reports that all data is on the machines that the roster assigns it to."""
@@ -76,6 +79,8 @@ class RosterController:
 
     def advance(self) -> None:
         """Advance pending moves by one step. Called on every tick on the writer's machine."""
+        if timeout_s := self._group.config.remove_lost_after_s:
+            self._remove_expired(timeout_s)
         if self._node_dir.roster.is_settled:
             return
         view = self._fleet.view()
@@ -83,6 +88,20 @@ class RosterController:
             following = next_roster(view, is_placed=self.is_placed(), writer=view.own)
             if following is not None:
                 self._publish(following)
+
+    def _remove_expired(self, timeout_s: float) -> None:
+        view = self._fleet.view()
+        now_s = time.monotonic()
+        lost = [machine for machine in view.roster.machines if view.is_lost(machine.name)]
+        # While another machine had the writer, this one didn't look.
+        known = self._lost_since_s if view.claim.term == self._lost_term else {}
+        self._lost_term = view.claim.term
+        self._lost_since_s = {machine.certificate: known.get(machine.certificate, now_s) for machine in lost}
+        lost_s = {machine.name: now_s - self._lost_since_s[machine.certificate] for machine in lost}
+        expired = admission.find_expired(view.roster, lost_s, timeout_s)
+        if expired is not None and self._is_replicated(view):
+            log.warning("removing %s, which has been lost for %.0f s", expired.name, lost_s[expired.name])
+            self._publish(view.roster.expire(expired))
 
     def repair_etcd(self) -> None:
         """Start a rebuild of etcd if it is broken. Called on every tick, on every machine.
@@ -153,14 +172,17 @@ class RosterController:
 
     async def join(self, request: JoinRequest) -> JoinResponse:
         group = self._group
-        if len(self._fleet.regions()) > MAX_READERS:
-            raise ControlError(f"a cluster has at most {MAX_READERS} readers")
         view = self._fleet.view()
         lost = [machine.name for machine in view.roster.machines if view.is_lost(machine.name)]
+        # A replacement locks the old machine out, and without a quorum the cluster may need that machine back.
+        if not view.roster.is_majority(view.reports):
+            raise ControlError("too few machines answer")
         try:
             machine, certificate = joining.enroll_machine(self._node_dir, group.state, request, lost)
         except (KeyError, TypeError, ValueError) as error:
             raise ControlError(f"malformed join request: {error}") from None
+        if len(self._fleet.regions()) > MAX_READERS and view.roster.find(machine.name) is None:
+            raise ControlError(f"a cluster has at most {MAX_READERS} readers")
         await self._change(lambda roster: admission.admit(roster, machine, lost))
         return joining.build_join_response(
             group.directory, group.state, self._node_dir.roster, machine.name, certificate

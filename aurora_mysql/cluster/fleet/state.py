@@ -199,7 +199,12 @@ class FleetState:
             self._readable_formats,
             tuple(group.state.formats.required),
             tuple(group.state.formats.active),
+            tuple(name for name, peer in self.peers.items() if self._reaches(name, peer)),
+            None if writer is None or "reaches" not in writer.heartbeat else tuple(writer.heartbeat["reaches"]),
         )
+
+    def _reaches(self, name: str, peer: Peer) -> bool:
+        return not peer.error and self.locator.socket_link(name).is_reachable
 
     def _list_quarantined(self) -> tuple[str, ...]:
         try:
@@ -232,7 +237,7 @@ class FleetState:
         if roster is not None and roster.version > own.version:
             if roster.find_by_certificate(self.node_dir.own_machine.certificate) is None:
                 self.is_removed = True
-                self.node_dir.mark_removed()
+                self.node_dir.mark_removed(has_expired=self.node_dir.own_machine.certificate in roster.expired)
             elif roster.version[0] != own.version[0]:
                 self.pending_roster = roster
             else:

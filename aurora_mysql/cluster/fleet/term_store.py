@@ -8,7 +8,7 @@ import http.client
 import json
 import ssl
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TypedDict
 
 from aurora_mysql.cluster.fleet.reports import LeaderTerm
@@ -38,6 +38,10 @@ class _Answer(TypedDict, total=False):
     responses: list[dict[str, _Range]]
 
 
+#: Returns the IP address of a host within a timeout. It suits only servers whose names TLS doesn't verify.
+Resolve = Callable[[str, float], str]
+
+
 class EtcdUnavailableError(AuroraError):
     """etcd did not respond. The term may have been granted anyway; the next attempt finds out."""
 
@@ -49,7 +53,10 @@ class _RejectedError(ValueError):
 class EtcdClient:
     """A blocking client of one server's JSON gateway. Methods raise EtcdUnavailableError."""
 
-    def __init__(self, endpoint: EtcdEndpoint, tls: ssl.SSLContext, max_timeout_s: float) -> None:
+    def __init__(
+        self, endpoint: EtcdEndpoint, tls: ssl.SSLContext, max_timeout_s: float, resolve: Resolve | None = None
+    ) -> None:
+        self._resolve = resolve
         self._endpoint, self._tls, self._max_timeout_s = endpoint, tls, max_timeout_s
         self._token = ""
         self._raised_timeout_s, self._raised_until_s = _MIN_TIMEOUT_S, 0.0
@@ -92,6 +99,8 @@ class EtcdClient:
 
     def _exchange(self, path: str, body: Mapping[str, object], timeout_s: float, token: str) -> _Answer:
         host, port, connect_s = self._endpoint.host, self._endpoint.port, min(timeout_s, _MAX_CONNECT_S)
+        if self._resolve is not None:
+            host = self._resolve(host, connect_s)
         connection = (
             http.client.HTTPSConnection(host, port, timeout=connect_s, context=self._tls)
             if self._endpoint.scheme == "https"
@@ -120,9 +129,10 @@ class TermStore:
         endpoints: Sequence[EtcdEndpoint],
         tls: ssl.SSLContext,
         max_timeout_s: float = _MAX_TIMEOUT_S,
+        resolve: Resolve | None = None,
     ) -> None:
         self._key = _encode_base64(f"/aurora-mysql/{cluster_id}/writer")
-        self._clients = [EtcdClient(endpoint, tls, max_timeout_s) for endpoint in endpoints]
+        self._clients = [EtcdClient(endpoint, tls, max_timeout_s, resolve) for endpoint in endpoints]
 
     def claim(self, requested: LeaderTerm) -> LeaderTerm:
         """Claim a term and return the newest one, which differs if this or a later term was already granted.

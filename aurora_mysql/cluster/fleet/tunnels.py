@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from typing import NotRequired, TypedDict
 
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest
-from aurora_mysql.network.addresses import resolve_async
+from aurora_mysql.cluster.fleet.signed_messages import SignedMessage
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.detachable_streams import MachineStream
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, tune_socket
@@ -23,6 +23,7 @@ from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
 
 StreamPair = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
+HEADER_TIMEOUT_S = 5.0
 _OPEN_TIMEOUT_S = 1.0
 
 
@@ -30,18 +31,21 @@ class TunnelHeader(TypedDict, total=False):
     """The first line of a tunnel. Gateways pass on the keys that they don't know.
 
     Attributes:
-        to: the target: "supervisor", "manager", "writer", "reader", "redo" or "join".
+        to: the target: "supervisor", "manager", "writer", "reader", "redo", "join" or "peer".
+        address: the IP address at which the sender listens.
         formats: the formats that the sender can read.
         packed: the redo is compressed.
         client, own, port: the client's address, whether it is on the gateway's machine, and the port that it dialled.
         listener: the address of the custom endpoint, if the client has dialled one.
         token, machine: only in a link from a local process: the cluster's token, and the machine to reach.
         request: only with "join".
+        signed: only with "peer".
     """
 
     versions: Sequence[int]
     formats: Sequence[str]
     to: str
+    address: str
     instance: str
     packed: bool
     protocol: str
@@ -52,6 +56,7 @@ class TunnelHeader(TypedDict, total=False):
     token: str
     machine: str
     request: JoinRequest
+    signed: SignedMessage
 
 
 class Refusal(TypedDict):
@@ -73,24 +78,40 @@ def encode_line(document: Mapping[str, object]) -> bytes:
     return json.dumps(document).encode() + b"\n"
 
 
+async def read_header(reader: asyncio.StreamReader | MachineStream) -> TunnelHeader:
+    """Read the first line of a connection. Raises OSError or ValueError."""
+    async with asyncio.timeout(HEADER_TIMEOUT_S):
+        line = await reader.readline()
+    try:
+        header: TunnelHeader | None = json.loads(line)
+    except RecursionError:
+        header = None
+    if not isinstance(header, dict):
+        raise ValueError("malformed request")
+    return header
+
+
 def peer_fingerprint(writer: asyncio.StreamWriter) -> str:
     return fingerprint(writer.get_extra_info("ssl_object").getpeercert(True))
 
 
 async def open_tunnel(
-    node_dir: NodeDirectory, machine: Machine, to: str, *, timeout_s: float = _OPEN_TIMEOUT_S
+    node_dir: NodeDirectory, machine: Machine, to: str, *, timeout_s: float = _OPEN_TIMEOUT_S, own_address: str = ""
 ) -> StreamPair:
-    """Open a tunnel for this process's own requests to the service `to` on `machine`. Raises OSError."""
-    async with _connect(machine, node_dir.client_context, timeout_s) as (reader, writer):
+    """Open a tunnel for this process's own requests to the service `to` on `machine`. Raises OSError.
+
+    `own_address` is announced to that machine as the IP address of this one.
+    """
+    async with _connect(node_dir, machine, node_dir.client_context, timeout_s) as (reader, writer):
         _check_server(node_dir, machine, writer.get_extra_info("ssl_object").getpeercert(True))
-        writer.write(_encode_header({"to": to}))
+        writer.write(_encode_header({"to": to, "address": own_address}))
         _check_answer(machine, await reader.readline())
         return reader, writer
 
 
 async def open_relayed_tunnel(node_dir: NodeDirectory, machine: Machine, header: TunnelHeader) -> MachineStream:
     """Open a tunnel that the core can take over. Raises OSError."""
-    async with _connect(machine, None, _OPEN_TIMEOUT_S) as (reader, writer):
+    async with _connect(node_dir, machine, None, _OPEN_TIMEOUT_S) as (reader, writer):
         stream = MachineStream(reader, writer, node_dir.tls.connect())
         _check_server(node_dir, machine, await stream.shake_hands())
         stream.write(_encode_header(header))
@@ -99,10 +120,12 @@ async def open_relayed_tunnel(node_dir: NodeDirectory, machine: Machine, header:
 
 
 @asynccontextmanager
-async def _connect(machine: Machine, context: ssl.SSLContext | None, timeout_s: float) -> AsyncIterator[StreamPair]:
+async def _connect(
+    node_dir: NodeDirectory, machine: Machine, context: ssl.SSLContext | None, timeout_s: float
+) -> AsyncIterator[StreamPair]:
     """Connect to a machine's gateway. The timeout includes the block, and the connection stays open unless it fails."""
     async with asyncio.timeout(timeout_s):
-        address = await resolve_async(machine.address)
+        address = await node_dir.resolve_async(machine.address)
         reader, writer = await asyncio.open_connection(address, machine.port, ssl=context, limit=MAX_LINE_BYTES)
         try:
             tune_socket(writer.get_extra_info("socket"))

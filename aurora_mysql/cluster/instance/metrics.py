@@ -14,6 +14,7 @@ from aurora_mysql.cluster.instance.multi_node import MultiNodeState
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.process.instance_report import InstanceReport
 from aurora_mysql.cluster.process.measurement import InstanceCounters
+from aurora_mysql.cluster.process.status import fetch_readiness
 from aurora_mysql.errors import StorageError
 from aurora_mysql.monitoring import metrics
 from aurora_mysql.monitoring.exposition import render_metrics
@@ -47,7 +48,9 @@ class InstanceMetrics:
     ) -> None:
         self._instance, self._role, self._multi_node = instance, role, multi_node
         self._build_report, self._is_supervised = report, is_supervised
-        check = HealthCheck(instance.state.cluster_id, lambda: [self._report()])
+        check = HealthCheck(
+            instance.state.cluster_id, lambda: [self._report()], partial(fetch_readiness, instance.directory)
+        )
         self._server = MetricsServer(lambda: partial(render_metrics, self.families()), health=check)
         self._began_s = time.monotonic()
         self._backup_probe = BackgroundProbe[str, BackupStats | None]("metrics", _BACKUP_STATS_INTERVAL_S)

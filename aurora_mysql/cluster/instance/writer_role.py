@@ -238,8 +238,11 @@ class WriterTerm:
         if self.lease is None:
             return fields
         locations = [layout_to_json(copy) for copy in self.volume.membership.layouts(Path())]
+        locator = self._instance.locator
+        machines = {locator.cached_machine_of(copy) for copy in self.volume.membership.layouts(Path())}
         return {
             **fields,
+            "reaches": sorted(name for name in machines if locator.socket_link(name).is_reachable),
             "has_tenure": True,
             "is_full": not self.volume.has_free_space,
             "placed": self.placement.placed,

@@ -41,6 +41,7 @@ class WriterReport(TypedDict, total=False):
         has_tenure: the writer has its lease.
         placed, held_up: see `Placement` in instance/placement.py.
         places: the locations of the storage copies.
+        reaches: the machines with copies whose storage service answers the writer.
     """
 
     replication_error: ReplicationErrorDocument | None
@@ -52,6 +53,7 @@ class WriterReport(TypedDict, total=False):
     placed: int
     held_up: str
     places: Sequence[LayoutDocument]
+    reaches: Sequence[str]
 
 
 class InstanceReport(CacheReport, WriterReport, total=False):

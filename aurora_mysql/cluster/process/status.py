@@ -10,6 +10,7 @@ from aurora_mysql.cluster.process.instance_rpc import InstanceRpc
 from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status_document import Endpoints, InstanceStatus, ProcessStatus, StatusDocument
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.process_versions import list_running
@@ -98,4 +99,13 @@ async def try_call_process(
         finally:
             client.close()
     except ControlError:
+        return None
+
+
+async def fetch_readiness(directory: DataDir) -> bool | None:
+    """Return whether the supervisor finds this machine ready, or None if the supervisor does not answer."""
+    try:
+        async with asyncio.timeout(_TIMEOUT_S):  # connecting blocks too once a stalled process's backlog is full
+            return await try_call_process(directory, "supervisor", SupervisorRpc.is_ready())
+    except TimeoutError:
         return None

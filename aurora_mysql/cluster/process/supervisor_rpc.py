@@ -127,6 +127,10 @@ class SupervisorRpc(Protocol):
     def found(self, *, address: str, name: str = "", zone: str = "", region: str = "") -> bool:
         """Make this machine the first of a multi-machine cluster, unless it belongs to one."""
 
+    @method
+    def is_ready(self) -> bool:
+        """Return whether the machine has become part of the quorum since its start, and is not stopping."""
+
 
 class MachinesRpc(Protocol):
     """The methods that a supervisor offers to commands only in a multi-machine cluster."""

@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 _RESUME_TIMEOUT_S = 60.0
 _RETURN_TIMEOUT_S, _ANSWER_TIMEOUT_S, _POLL_S = 10.0, 5.0, 0.02
 #: These requests only observe the cluster.
-_PASSIVE = (SupervisorRpc.volume, SupervisorRpc.measure, SettingsRpc.reload_settings)
+_PASSIVE = (SupervisorRpc.volume, SupervisorRpc.measure, SupervisorRpc.is_ready, SettingsRpc.reload_settings)
 
 
 class AutoPause:

@@ -56,6 +56,7 @@ class Requests:
         upgrade = RollingUpgrade(supervisor, self.status)
         self._handlers = Handlers(
             SupervisorRpc.status.bind(self.status),
+            SupervisorRpc.is_ready.bind(self._is_ready),
             SupervisorRpc.volume.bind(self._volume),
             SupervisorRpc.routes.bind(supervisor.router.wait_for_routes),
             SupervisorRpc.measure.bind(self._measure),
@@ -161,6 +162,10 @@ class Requests:
         else:
             bootstrap_first_node(self._group.config, supervisor.directory, self._group.state, options)
             supervisor.join_fleet()
+
+    async def _is_ready(self) -> bool:
+        supervisor = self._supervisor
+        return supervisor.is_in_quorum and not self._group.is_stopping
 
     async def _volume(self) -> VolumeDocument | None:
         writer = self._group.writer()

@@ -40,6 +40,7 @@ from aurora_mysql.cluster.supervisor.load_histories import keep_pruning
 from aurora_mysql.cluster.supervisor.log_forwarder import forward_logs
 from aurora_mysql.cluster.supervisor.manager_monitor import ManagerMonitor
 from aurora_mysql.cluster.supervisor.orphans import reap_orphans
+from aurora_mysql.cluster.supervisor.readiness import wait_until_in_quorum
 from aurora_mysql.cluster.supervisor.removed_files import delete_removed_files
 from aurora_mysql.cluster.supervisor.roles import RoleCoordinator
 from aurora_mysql.cluster.supervisor.router_monitor import RouterMonitor
@@ -96,6 +97,8 @@ class Supervisor:
         self.roles = RoleCoordinator(self.group, self.endpoints, lambda: self.fleet)
         self.formats = FormatMonitor(self.group, lambda: self.fleet)
         self.ready = asyncio.Event()
+        #: True once another machine may stop. It stays true if the quorum is lost, because readers still serve.
+        self.is_in_quorum = False
         self.control: ControlServer
         self._paused = paused
         if paused is not None and paused.fork_server:
@@ -163,6 +166,7 @@ class Supervisor:
             if (rules := read_rules(self.group.config)) is not None:
                 scaler = AutoScaler(rules, handle_request, self._list_scalable_readers)
                 self._tasks.add(asyncio.create_task(scaler.run(), name="auto-scaler"))
+            self._tasks.add(asyncio.create_task(self._watch_readiness(handle_request), name="readiness"))
             stopped = asyncio.create_task(stop.wait())
             stopped.add_done_callback(lambda _: self.group.changed.set())
             while not stopped.done() and not (self.fleet is not None and self.fleet.state.is_removed):
@@ -190,6 +194,12 @@ class Supervisor:
             self.group.release()
             self._forks.close()
             (self.directory.run / "supervisor.json").unlink(missing_ok=True)
+
+    async def _watch_readiness(self, handle_request: Send) -> None:
+        await self.ready.wait()
+        if self.fleet is not None:
+            await wait_until_in_quorum(self.fleet, handle_request, has_peers=bool(self.group.config.peers))
+        self.is_in_quorum = True
 
     async def _listen_for_requests(self) -> int:
         if self._paused is None:

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from aurora_mysql.core._native import AppendPipeline, AppendService, DetachedSocket, VolumeLog
-from aurora_mysql.network.addresses import listen_address, resolve
+from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.machine_socket import MachineSocket
@@ -185,7 +185,7 @@ class SocketLink:
         if machine is None:
             raise UnreachableError(f"{self._name} is no longer in the cluster")
         try:
-            address = resolve(machine.address, self.silence_s)
+            address = self._node_dir.resolve(machine.address, self.silence_s)
             with contextlib.ExitStack() as undo:
                 raw = undo.enter_context(socket.create_connection((address, machine.storage_port), self.silence_s))
                 tune_socket(raw)

@@ -35,7 +35,7 @@ class Host:
     """One machine. `environment` is added to that of its processes, and `hosts_file` is their /etc/hosts."""
 
     def __init__(self, network: Network, number: int, directory: Path, config: Path) -> None:
-        self._network, self.number, self._config = network, number, config
+        self._network, self.number, self.config = network, number, config
         self.name, self.address, self.data_dir = f"machine-{number}", address(number), directory / f"data-{number}"
         self._output = directory / f"output-{number}"
         self.process: subprocess.Popen[bytes] | None = None
@@ -45,7 +45,7 @@ class Host:
         self.timeout_s = 90.0
 
     def _command(self, *arguments: str) -> dict[str, Any]:
-        where = ("--config", str(self._config), "--data-dir", str(self.data_dir))
+        where = ("--config", str(self.config), "--data-dir", str(self.data_dir))
         command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, *where]
         if self.hosts_file is not None:
             command = [*build_hosts_prefix(self.hosts_file), *command]
@@ -136,8 +136,8 @@ class Fleet:
 
     def __init__(self, directory: Path, config: str = "") -> None:
         directory.mkdir(parents=True, exist_ok=True)
-        self._directory, self._config = directory, directory / "cluster.toml"
-        self._config.write_text(f'[endpoints]\nhost = "0.0.0.0"\nreader_host = "0.0.0.0"\n{config}')
+        self._directory, self.config = directory, directory / "cluster.toml"
+        self.config.write_text(f'[endpoints]\nhost = "0.0.0.0"\nreader_host = "0.0.0.0"\n{config}')
         self.network = Network(directory)
         self.hosts: dict[int, Host] = {}
         self.token = ""
@@ -145,7 +145,7 @@ class Fleet:
     def __getitem__(self, number: int) -> Host:
         if number not in self.hosts:
             self.network.add(number)
-            self.hosts[number] = Host(self.network, number, self._directory, self._config)
+            self.hosts[number] = Host(self.network, number, self._directory, self.config)
         return self.hosts[number]
 
     def bootstrap(self, *arguments: str) -> None:

@@ -1,0 +1,86 @@
+"""The founder's use of the bucket: check that it is unused, restore from it, and move the backups into it."""
+
+from __future__ import annotations
+
+import dataclasses
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from aurora_mysql.backup.new_cluster import CreatedCluster
+from aurora_mysql.backup.progress import Progress
+from aurora_mysql.backup.times import parse_instant
+from aurora_mysql.cluster.state.bucket_source import BucketSource
+from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.snapshots import NewCluster, SourceState, create_cluster
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.relocation import Relocation
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.util.durable_files import sync_directory
+
+
+def describe_used_bucket(bucket: ChunkBackend, own_id: str) -> str:
+    """Return why a new cluster with the id `own_id` can't use the bucket, or an empty string if it can."""
+    try:
+        owner = bucket.open_bucket().read_owner() if bucket.url else None
+    except (OSError, ValueError) as error:
+        return f"{bucket.url} may have a cluster, but can't be read: {error}"
+    if owner in (None, own_id):
+        return ""
+    return (
+        f"all peers are empty, but {bucket.url} has the backups of cluster {owner}. To restore that cluster, set"
+        f' [chunk_store] restore_from = "{bucket.url}", and url to a new path. For an empty cluster, only change url'
+    )
+
+
+def restore(config: ClusterConfig, directory: DataDir, staging_dir: Path, check: Callable[[], None]) -> CreatedCluster:
+    """Restore `restore_from` into the empty `directory`, and only read that path. `check` may raise to cancel.
+
+    Raises:
+        AuroraError: the path can't be read, lacks that state, or its key is unavailable.
+    """
+    key = config.encryption_key
+    until_us = None if config.restore_to == "now" else parse_instant(config.restore_to, time.time_ns() // 1000)
+    source = BucketSource(dataclasses.replace(config.medium, url=config.restore_from.rstrip("/")), staging_dir, key)
+    opened = source.open(None, until_us)
+    point = opened.point
+    new = NewCluster(
+        DataDir(staging_dir),
+        config.name,
+        password=source.recovered.password,
+        guards=source.recovered.guards,
+        new_key="" if opened.root else key,
+        may_encrypt=True,
+        source_key=key if opened.root else "",
+        share=False,
+    )
+    progress = Progress("restore", len(set(point.base.all_chunks)), unit="chunks")
+    state = SourceState(point.base, opened.store.chunks, opened.keyring, opened.root, opened.store, point)
+    created = create_cluster(state, new, _report(progress, check))
+    progress.finish()
+    state_path = new.directory.state_path
+    for entry in set(staging_dir.iterdir()) - {state_path, new.directory.run}:
+        entry.rename(directory.root / entry.name)
+    sync_directory(directory.root)
+    state_path.rename(directory.state_path)
+    sync_directory(directory.root)
+    return created
+
+
+def move_to_bucket(directory: DataDir, bucket: ChunkBackend, check: Callable[[], None]) -> None:
+    """Move the backups of a stopped cluster, whose zones are all on this machine. Raises AuroraError."""
+    state = directory.load()
+    bucket.claim(state.cluster_id)
+    store = CheckpointStore(directory.root / "volume", state.cluster_id, backend=state.medium)
+    progress = Progress("move", 0, unit="objects")
+    Relocation(store, bucket, _report(progress, check)).run()
+    progress.finish()
+
+
+def _report(progress: Progress, check: Callable[[], None]) -> Callable[[int], None]:
+    def add(count: int) -> None:
+        check()
+        progress.add(count)
+
+    return add

@@ -1,0 +1,89 @@
+"""Decide from the peers' answers whether a machine founds a cluster, joins one, or waits. This module does no I/O.
+
+Only one machine may found a cluster: the one that already has data, or else the first of the list. It does so only if
+every other peer was empty at the same moment. A peer that doesn't answer may have a cluster, so the machine waits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from aurora_mysql.cluster.fleet.peer_messages import PeerState
+
+#: The state of each other peer by its address, or the reason why the state is unknown.
+Answers = Mapping[str, PeerState | str]
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """This machine becomes the first machine of the cluster."""
+
+
+@dataclass(frozen=True, slots=True)
+class Join:
+    """This machine asks the member at `address` to admit it to the cluster `cluster_id`."""
+
+    address: str
+    cluster_id: str
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """This machine asks again later. `reason` is empty if the next answers only have to confirm these."""
+
+    reason: str
+
+
+def decide(
+    peers: Sequence[str], own: str, answers: Answers, earlier: Answers, *, has_data: bool
+) -> Found | Join | Wait:
+    """Return the next step of the peer `own`. `earlier` are the answers to the round of requests before this one."""
+    states = {address: state for address, state in answers.items() if not isinstance(state, str)}
+    members = {address: state for address, state in states.items() if state["phase"] == "member"}
+    founders = [address for address, state in states.items() if state["phase"] == "founding"]
+    if has_data and (members or founders):
+        return Wait(
+            f"this machine has the data of one cluster, and {', '.join([*members, *founders])} that of another:"
+            " stop the machines whose data you don't want, and move their data directories away"
+        )
+    if members:
+        return _choose_member(members, answers)
+    if unknown := _describe_unknown(answers):
+        return Wait(f"a cluster is created only when all peers answer; {unknown}")
+    if differing := [address for address, state in states.items() if list(state["peers"]) != list(peers)]:
+        return Wait(f"{', '.join(differing)} has another list of peers: give all machines the same, in the same order")
+    if founders or not (has_data or own == peers[0]):
+        return Wait(f"{(founders or peers)[0]} creates the cluster; if that takes long, see its output")
+    if joining := [address for address, state in states.items() if state["phase"] != "empty"]:
+        return Wait(f"{', '.join(joining)} is joining a cluster")
+    # The answers of one round are from different moments. Between two equal rounds, all peers were empty at once.
+    return Found() if answers == earlier else Wait("")
+
+
+def _choose_member(members: Mapping[str, PeerState], answers: Answers) -> Join | Wait:
+    running = {state["cluster_id"]: address for address, state in members.items() if state["has_writer"]}
+    if len(running) > 1:
+        return Wait(f"{' and '.join(running.values())} belong to different clusters: stop one of those clusters")
+    if running:
+        ((cluster_id, address),) = running.items()
+        return Join(address, cluster_id)
+    unknown = _describe_unknown(answers)
+    reason = f"the cluster on {', '.join(members)} has no writer that could admit this machine"
+    reason += f"; {unknown}" if unknown else ""
+    survivors = [address for address, state in members.items() if state["stores_zone"]]
+    if len(survivors) == 1:
+        reason += (
+            ". If two of the first three machines have lost their data for good, run `aurora-mysql machine recover`"
+            f" on {survivors[0]}"
+        )
+    elif not survivors:
+        reason += (
+            ". If the first three machines have all lost their data, empty the data directories of the others too,"
+            " and set [chunk_store] restore_from"
+        )
+    return Wait(reason)
+
+
+def _describe_unknown(answers: Answers) -> str:
+    return "; ".join(f"{address}: {reason}" for address, reason in answers.items() if isinstance(reason, str))

@@ -1,0 +1,57 @@
+"""Decide whether a machine that has started counts towards the quorum, so that the next one may stop. No I/O.
+
+A machine that the writer can't reach doesn't count, and so is no reason for the others to be unready.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.cluster.fleet.election import ElectionView
+from aurora_mysql.cluster.fleet.etcd_health import OK, EtcdHealth
+from aurora_mysql.cluster.fleet.reports import Report
+from aurora_mysql.cluster.process.status_document import CopyDocument
+from aurora_mysql.network.roster import ZONES, Roster
+
+_COPIES_PER_ZONE = 2
+
+
+def describe_unready(view: ElectionView, writer: str, etcd: EtcdHealth | None, *, has_peers: bool) -> str:
+    """Return why the machine isn't ready, apart from its copies, or an empty string. `writer` is a machine's name."""
+    roster = view.roster
+    owners = {machine.name for machine in roster.zone_owners()}
+    if has_peers and len(owners) < len(ZONES):
+        return "the zones are not yet on three machines"
+    holder = view.reports.get(writer)
+    if holder is None or not holder.writer:
+        return "there is no writer"
+    if holder.version != roster.version:
+        return "the list of machines is changing"
+    needed = owners | {roster.preferred_owner(zone).name for zone in ZONES}
+    live = {name for name in needed if name == writer or _reaches(holder, name)}
+    for name in sorted(live - {view.own}):
+        report = view.reports.get(name)
+        if report is None or not (_reaches(report, view.own) and _reaches(view.reports[view.own], name)):
+            return f"{name} and this machine don't reach each other"
+    if view.own in owners and holder.writer_reaches is not None and view.own not in holder.writer_reaches:
+        return "the writer doesn't reach this machine's copies"
+    if live == needed and (_has_pending_move(roster) or holder.placed != roster.moves):
+        return "data is moving between the machines"
+    if etcd is None or etcd.error or etcd.members.get(view.own, OK) != OK:
+        return "etcd is not healthy"
+    return ""
+
+
+def has_current_copies(roster: Roster, own: str, copies: Sequence[CopyDocument]) -> bool:
+    """Return whether the writer has found the copies of the machine's zones complete."""
+    zones = sum(roster.zone_owner(zone).name == own for zone in ZONES)
+    current = sum(copy.get("machine") == own and copy["state"] in ("ok", "slow") for copy in copies)
+    return current >= _COPIES_PER_ZONE * zones
+
+
+def _has_pending_move(roster: Roster) -> bool:
+    return any(roster.zone_owner(zone) != roster.preferred_owner(zone) for zone in ZONES)
+
+
+def _reaches(report: Report, name: str) -> bool:
+    return report.reaches is None or name in report.reaches
