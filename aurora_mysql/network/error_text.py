@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import ssl
 
@@ -27,7 +28,9 @@ def describe_error(error: BaseException) -> str:
     if isinstance(error, socket.gaierror):
         return f"its host name can't be resolved ({error.strerror})"
     if isinstance(error, OSError) and error.strerror:
-        return error.strerror
+        # asyncio replaces the reason with the address.
+        is_replaced = error.strerror.startswith("Connect call failed")
+        return os.strerror(error.errno) if is_replaced and error.errno else error.strerror
     return str(error) or type(error).__name__
 
 

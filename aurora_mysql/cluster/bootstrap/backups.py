@@ -72,7 +72,7 @@ def move_to_bucket(directory: DataDir, bucket: ChunkBackend, check: Callable[[],
     """Move the backups of a stopped cluster, whose zones are all on this machine. Raises AuroraError."""
     state = directory.load()
     bucket.claim(state.cluster_id)
-    store = CheckpointStore(directory.root / "volume", state.cluster_id, backend=state.medium)
+    store = CheckpointStore(directory.root / "volume", state.cluster_id, backend=state.medium, is_local=True)
     progress = Progress("move", 0, unit="objects")
     Relocation(store, bucket, _report(progress, check)).run()
     progress.finish()

@@ -115,7 +115,10 @@ class FleetCommands:
                 print(*plan.describe(), sep="\n", flush=True)
                 forced_recovery.recover(directory, plan, root)
         print(f"recovered as cluster {directory.load().cluster_id}; put this id into the load balancers' health checks")
-        print("run `aurora-mysql start --must-exist`, then add machines with `aurora-mysql machine add`")
+        if config.peers:
+            print("start this machine again; the other peers then join it, once their data directories are empty")
+        else:
+            print("run `aurora-mysql start --must-exist`, then add machines with `aurora-mysql machine add`")
         return 0
 
     def _remove(self, options: argparse.Namespace) -> int:

@@ -68,7 +68,10 @@ class RecoveryPlan:
         if self.kept_snapshots:
             lines.append(f"kept: snapshots {', '.join(snapshot.name for snapshot in self.kept_snapshots)}")
         if self.object_store:
-            lines.append(f"checkpoints move from {self.object_store} to this machine: remove [chunk_store] afterwards")
+            lines.append(
+                f"checkpoints move from {self.object_store} to this machine: remove [chunk_store] afterwards, or with"
+                " [machines] peers, set its url to a new path"
+            )
         lines.append(f"removed from the cluster, which gets a new id: {', '.join(self.dropped)}")
         return lines
 

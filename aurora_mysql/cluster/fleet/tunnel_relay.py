@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-import os
 from typing import Literal
 
 from aurora_mysql.core._native import TunnelThread
 from aurora_mysql.network.detachable_streams import DetachableStream
+from aurora_mysql.util.system_cpus import count_cpus
 
 log = logging.getLogger(__name__)
 
@@ -25,7 +25,7 @@ class TunnelRelay:
 
     def __init__(self, linger_ms: int = _LINGER_MS) -> None:
         self._linger_ms = linger_ms
-        self._max_threads = max(1, len(os.sched_getaffinity(0)) // _CORES_PER_THREAD)
+        self._max_threads = max(1, count_cpus() // _CORES_PER_THREAD)
         self._threads: dict[int, TunnelThread] = {}
         self._ids = itertools.count()
         self._ends: dict[int, asyncio.Event] = {}

@@ -263,7 +263,7 @@ class ClusterConfig:
     """How long the cluster keeps running while KMS is unreachable."""
 
     duckdb_threads: int = ENGINE.add(2, between=(1, 256))
-    """The number of DuckDB's worker threads."""
+    """The number of DuckDB's worker threads. If it isn't set, an instance that may use only one CPU has one."""
     memory_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=MIN_TOTAL_BYTES)
     """The [total memory](operate/capacity.md#memory) for caches and uncommitted rows. Unless it is 0, it replaces the
     defaults of `memory_limit_bytes`, `row_store_bytes`, `plan_cache_bytes` and `uncommitted_rows_bytes`."""
@@ -284,7 +284,8 @@ class ClusterConfig:
     """The memory for the rows of all open transactions. Beyond it, they spill to disk. 0 means 1/64 of the machine's or
     container's memory."""
     core_threads: int = ENGINE.add(0, between=(0, 256))
-    """The number of threads for statements that run natively. 0 means one less than the CPUs, but from 1 to 8."""
+    """The number of threads for statements that run natively. 0 means one less than the CPUs or the container's CPU
+    quota, but from 1 to 8."""
     query_threads: int = ENGINE.add(4, between=(1, 64))
     """The number of short DuckDB queries that run concurrently."""
     long_queries: int = ENGINE.add(2, between=(1, 64))

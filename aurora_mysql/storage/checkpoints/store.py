@@ -70,6 +70,7 @@ class CheckpointStore:
             plaintext of a DuckDB file reaches a disk.
         is_foreign: tells whether a bucket's checkpoint belongs to another history. It may raise StorageError.
         formats: the cluster's formats; by default those of the data directory that contains `volume_dir`.
+        is_local: all zones are on this machine, so the locks don't need its storage service, which may be stopped.
     """
 
     def __init__(
@@ -82,7 +83,9 @@ class CheckpointStore:
         root: RootKey | None = None,
         is_foreign: Callable[[Checkpoint], bool] = lambda _: False,
         formats: Formats | None = None,
+        is_local: bool = False,
     ) -> None:
+        self._is_local = is_local
         self.location = self._stores = ChunkLocation(backend, volume_dir)
         self.directory, self.cluster_id, self.root, self._is_foreign = volume_dir, cluster_id, root, is_foreign
         self.origin, self.loss_marker = Origin(volume_dir), LossMarker(self.location.zones)
@@ -500,4 +503,6 @@ class CheckpointStore:
         return retained, [one for one in checkpoints if one.lsn in expired]
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
+        if self._is_local:
+            return LocalGcLock(self.directory)
         return get_locator(self.directory.parent).gc_lock(self.directory)
