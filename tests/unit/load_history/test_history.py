@@ -53,7 +53,7 @@ def sum_load(directory, start_s, end_s, step_s):
 
 def test_every_wait_has_advice_a_colour_and_a_line_in_the_manual():
     manual, style = (
-        (ROOT / "docs/operate/load.md").read_text(),
+        (ROOT / "docs/reference/load-history.md").read_text(),
         ROOT / "aurora_mysql/manager/console/static/console.css",
     )
     assert list(Wait) == [wait for wait in Wait if wait in WAIT_ADVICE and f"| `{wait}` |" in manual]

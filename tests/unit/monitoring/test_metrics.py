@@ -31,7 +31,7 @@ from aurora_mysql.storage.quorum.layout import CopyStatus, VolumeStatus
 from tests.support.cluster import ROOT
 from tests.support.engine_world import ITEMS, OPTIONS, World
 
-DOCS = ROOT / "docs/operate/monitoring.md"
+DOCS = ROOT / "docs/reference/metrics.md"
 
 
 def volume_metrics() -> Sequence[Family]:

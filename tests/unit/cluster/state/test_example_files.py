@@ -62,6 +62,4 @@ def test_logrotate_loses_no_line(tmp_path: Path) -> None:
 
 def test_alerts_use_only_documented_metrics() -> None:
     named = set(re.findall(r"aurora_mysql_\w+", (CONF / "alerts.yml").read_text()))
-    assert named and named <= set(
-        re.findall(r"`(aurora_mysql_\w+)`", (ROOT / "docs/operate/monitoring.md").read_text())
-    )
+    assert named and named <= set(re.findall(r"`(aurora_mysql_\w+)`", (ROOT / "docs/reference/metrics.md").read_text()))

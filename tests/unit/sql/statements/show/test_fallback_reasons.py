@@ -182,7 +182,7 @@ def test_parameter_that_the_core_does_not_take(server, admin):
 
 def test_manual_and_core_use_the_same_names():
     _, python, duckdb = re.split(
-        r"\| `(?:PYTHON|DUCKDB)_REASONS` key \|", (ROOT / "docs/operate/query-insight.md").read_text()
+        r"\| `(?:PYTHON|DUCKDB)_REASONS` key \|", (ROOT / "docs/reference/executors.md").read_text()
     )
     for table, reasons in ((python, PythonReason), (duckdb, DuckDbReason)):
         assert set(re.findall(r"^\| `(\w+)` \|", table.partition("\n\n")[0], re.MULTILINE)) == set(reasons)
