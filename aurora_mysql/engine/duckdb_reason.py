@@ -1,4 +1,4 @@
-"""The reasons for which a statement runs a DuckDB query. docs/operate/query-insight.md explains each to users."""
+"""The reasons for which a statement runs a DuckDB query. docs/reference/executors.md explains each to users."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names the waits of a running statement for the history of load. docs/operate/load.md explains each wait to users."""
+"""Names the waits of a running statement. docs/reference/load-history.md explains each wait to users."""
 
 from __future__ import annotations
 

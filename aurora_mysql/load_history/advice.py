@@ -46,7 +46,7 @@ _EXPLAINED_KEYWORDS = ("SELECT", "WITH", "TABLE", "INSERT", "REPLACE", "UPDATE",
 
 
 def try_name_cause(statement: Statement, waits: Mapping[str, float]) -> str | None:
-    """Return why a statement's own work was slow, with the key that docs/operate/query-insight.md explains.
+    """Return why a statement's own work was slow, with the key that docs/reference/executors.md explains.
 
     `waits` has the share of each wait in its load. Where a statement ran says nothing about its waits for others.
     """

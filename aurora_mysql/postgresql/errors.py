@@ -86,7 +86,7 @@ class PgError(Exception):
         return self
 
 
-def unsupported(feature: str, hint: str = "docs/develop/postgresql.md lists what this endpoint supports.") -> PgError:
+def unsupported(feature: str, hint: str = "docs/reference/postgresql.md lists what this endpoint supports.") -> PgError:
     return PgError("0A000", f"{feature} is not supported", hint=hint)
 
 

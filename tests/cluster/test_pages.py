@@ -29,15 +29,17 @@ PAGES = [*INSTALLING_PAGES, TUTORIAL, "docs/develop/postgresql.md"]
 #: The migration guide needs a MySQL server, so tests/migration runs it.
 #: Pages that assume a running cluster. The first two need all instances up, so they precede those that fail over.
 GUIDES = [
-    "upgrades",
-    "monitoring",
-    "load",
-    "routing",
-    "analytics",
-    "backups",
-    "security",
-    "connecting",
-    "high-availability",
+    "operate/upgrades",
+    "operate/monitoring",
+    "operate/slow-queries",
+    "reference/load-history",
+    "develop/routing",
+    "develop/analytics",
+    "operate/backups",
+    "operate/restore",
+    "operate/security",
+    "develop/connecting",
+    "operate/high-availability",
 ]
 
 
@@ -112,5 +114,4 @@ def user_with_cluster(reader: SimulatedUser, follow_up_to: Callable[[str], None]
 @pytest.mark.parametrize("guide", GUIDES)
 def test_guide_works_on_a_running_cluster(user_with_cluster: SimulatedUser, guide: str) -> None:
     """The guides use the installation that the pages above have made."""
-    [page] = (ROOT / "docs").glob(f"*/{guide}.md")
-    user_with_cluster.follow(page)
+    user_with_cluster.follow(ROOT / "docs" / f"{guide}.md")

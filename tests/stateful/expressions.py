@@ -22,7 +22,7 @@ class Expressions:
 
     def __init__(self, seed: int, *, targets_core: bool = False) -> None:
         self.random = random.Random(seed)
-        #: Prefer the tables and statements that the native core covers (see docs/operate/query-insight.md).
+        #: Prefer the tables and statements that the native core covers (see docs/reference/executors.md).
         self.targets_core = targets_core
         self.schema: Schema = {}
         #: Variables of the stored program that is being generated, by type family.

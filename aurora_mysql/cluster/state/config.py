@@ -265,7 +265,7 @@ class ClusterConfig:
     duckdb_threads: int = ENGINE.add(2, between=(1, 256))
     """The number of DuckDB's worker threads. If it isn't set, an instance that may use only one CPU has one."""
     memory_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=MIN_TOTAL_BYTES)
-    """The [total memory](operate/capacity.md#memory) for caches and uncommitted rows. Unless it is 0, it replaces the
+    """The [total memory](reference/limits.md#memory) for caches and uncommitted rows. Unless it is 0, it replaces the
     defaults of `memory_limit_bytes`, `row_store_bytes`, `plan_cache_bytes` and `uncommitted_rows_bytes`."""
     memory_limit_bytes: int = ENGINE.add(_GIB, between=(64 * _MIB, 64 * _TIB), depends_on_memory=True)
     """The memory for DuckDB. The default is 1 GiB, or less so that all instances together use at most half of the
@@ -278,7 +278,7 @@ class ClusterConfig:
     disk_cache_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=64 * _MIB)
     """The disk space for the DuckDB file and the row store together. 0 means no limit."""
     plan_cache_bytes: int = ENGINE.add(64 * _MIB, between=(_MIB, _TIB), depends_on_memory=True)
-    """The memory for [cached plans and compiled statements](operate/capacity.md#the-plan-cache). By default, an eighth
+    """The memory for [cached plans and compiled statements](reference/limits.md#the-plan-cache). By default, an eighth
     of the machine's memory is divided among the instances, and each gets from 64 MiB to 1 GiB."""
     uncommitted_rows_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB))
     """The memory for the rows of all open transactions. Beyond it, they spill to disk. 0 means 1/64 of the machine's or

@@ -37,7 +37,7 @@ LOGS = Section(
     "`SET PERSIST` takes precedence over them.",
     takes_parameter_forms=True,
 )
-LOAD = Section("load", "Each instance keeps a [history of load](operate/load.md).", Heirs.ALL)
+LOAD = Section("load", "Each instance keeps a [history of load](reference/load-history.md).", Heirs.ALL)
 CLOUDWATCH = Section("cloudwatch", "The cluster can send its logs to CloudWatch Logs.", takes_parameter_forms=True)
 MANAGER = Section("manager", "The manager serves the [AWS-compatible API](aws/api.md) and the web console.")
 # A restored cluster is alone on its machine.

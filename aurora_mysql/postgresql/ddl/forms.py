@@ -90,7 +90,7 @@ def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
         words = outline.replace("OR REPLACE ", "").split()
         size = 3 if words[1] in ("ON", "TEMP", "TEMPORARY", "UNLOGGED", "MATERIALIZED", "FOREIGN") else 2
         raise unsupported(
-            " ".join(words[:size]), _HINTS.get(words[1], "docs/develop/postgresql.md lists the supported DDL.")
+            " ".join(words[:size]), _HINTS.get(words[1], "docs/reference/postgresql.md lists the supported DDL.")
         )
     elif _CREATE_TABLE.match(outline) and len(parts := split_tokens(tokens, "AS")) > 1:
         option = _WITH_DATA.search(outline)

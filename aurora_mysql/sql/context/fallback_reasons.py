@@ -1,7 +1,7 @@
 """The reasons for which a statement runs in Python instead of the native core, or in DuckDB instead of the row store.
 
 An execution has at most one reason of each kind: the first obstacle that it met.
-docs/operate/query-insight.md explains each.
+docs/reference/executors.md explains each.
 """
 
 from __future__ import annotations
