@@ -131,7 +131,8 @@ def test_the_peers_restore_the_bucket_and_back_up_to_a_new_path(fleet: PeerFleet
         fleet.config, f'url = "s3://{BUCKET}/one"', f'url = "s3://{BUCKET}/two"\nrestore_from = "s3://{BUCKET}/one"'
     )
     fleet.begin(1, 2, 3)
-    wait_for((fleet[1].data_dir / "run/restore/volume").exists, 60, "the restore to begin", every_s=0.001)
+    signs = [fleet[1].data_dir / name for name in ("run/restore/volume", "volume")]
+    wait_for(lambda: any(path.exists() for path in signs), 60, "the restore to begin", every_s=0.001)
     fleet[1].kill()
     fleet.begin(1)
     fleet.wait_ready(1, 2, 3)

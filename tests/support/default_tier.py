@@ -7,6 +7,8 @@ send, then one use of each main feature. None of them needs root.
 #: These files and folders run whole, except for tests with a `skipif` mark.
 UNIT = (
     # Acknowledged commits survive crashes, damage and failovers
+    "tests/unit/cluster/bootstrap/test_peer_decision.py",
+    "tests/unit/cluster/fleet/test_readiness.py",
     "tests/unit/cluster/members/test_failover.py",
     "tests/unit/engine/test_commit_log.py",
     "tests/unit/engine/test_commit_timeout.py",

@@ -92,7 +92,7 @@ def _check_auto_scaling(config: ClusterConfig) -> None:
 
 
 def _check_peers(config: ClusterConfig) -> None:
-    if bool(config.peers.strip()) != bool(config.secret_file):
+    if bool(config.peers) != bool(config.secret_file):
         raise ConfigError("[machines] peers and secret_file must be set together")
     if not (source := config.restore_from):
         return

@@ -25,6 +25,6 @@ def parse_peers(text: str) -> tuple[str, ...]:
             raise ConfigError(f"[machines] peers has {peer!r}; list IP addresses or host names, without ports")
         if peers.count(peer) > 1:
             raise ConfigError(f"[machines] peers has {peer} twice")
-    if peers and not len(ZONES) <= len(peers) <= MAX_PEERS:
+    if text and not len(ZONES) <= len(peers) <= MAX_PEERS:
         raise ConfigError(f"[machines] peers must list {len(ZONES)} to {MAX_PEERS} machines, not {len(peers)}")
     return peers

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.cluster.fleet import token_source
-from aurora_mysql.cluster.fleet.admission import admit, revoke
+from aurora_mysql.cluster.fleet.admission import admit, check_zone_has_machine, find_expired, revoke
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import ZONES, Machine, Roster
@@ -78,3 +78,20 @@ def test_a_token_file_wins_over_the_environment(tmp_path: Path, monkeypatch: pyt
     monkeypatch.setenv(TOKEN_VARIABLE, "amj1-other")
     (tmp_path / "token").write_text(content)
     assert take_token("", tmp_path / "token").read() == "amj1-secret"
+
+
+def test_only_a_machine_that_no_zone_needs_expires() -> None:
+    reader = replace(A, name="d", address="d.test", certificate="d")
+    remote = replace(A, name="e", address="e.test", certificate="e", region="west")
+    roster = THREE.with_machine(reader).with_machine(remote)
+    assert find_expired(roster, dict.fromkeys("abce", 99.0) | {"d": 9.0}, 10.0) is None
+    assert find_expired(roster.mark_leaving("a"), {"d": 99.0}, 10.0) is None, "it is about to get az-a"
+    assert find_expired(roster, {"d": 10.0}, 10.0) == reader
+    assert Roster.from_json(roster.expire(reader).to_json()).expired == ("d",)
+
+
+def test_a_machine_for_readers_does_not_join_before_the_one_that_stores_its_zone() -> None:
+    two = replace(THREE, machines=(A, B), kept_by=("a", "b", "a"))
+    check_zone_has_machine(two, B.zone)
+    with pytest.raises(ConfigError, match="stores az-c must join first"):
+        check_zone_has_machine(two, C.zone)

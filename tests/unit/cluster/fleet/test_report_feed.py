@@ -43,11 +43,12 @@ class Machine:
         """Yield a peer that has sent its second request. The feed answers only after `publish_soon`."""
         server = ControlServer(self._answer, "token")
         port = await server.start()
+        node_dir = Mock(roster=Mock(version=VERSION), own_machine=Mock(address="127.0.0.1"))
         with (
             patch.object(peers, "open_tunnel", lambda *_, **__: asyncio.open_connection("127.0.0.1", port)),
             patch.object(peers, "_LATE_S", late_s),
             patch.object(report_feed, "MAX_HOLD_S", 1e9),
-            closing(peers.Peer(Mock(roster=Mock(version=VERSION)), Mock(), "token", self.on_change, 60)) as peer,
+            closing(peers.Peer(node_dir, Mock(), "token", self.on_change, 60)) as peer,
         ):
             publishing = asyncio.create_task(self.feed.run())
             await wait_until(lambda: len(self.requests) >= 2)

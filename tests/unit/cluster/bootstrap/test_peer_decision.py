@@ -1,0 +1,70 @@
+"""Test the rules by which a peer founds a cluster, joins one or waits."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+
+from aurora_mysql.cluster.bootstrap.decision import Found, Join, Wait, decide
+
+PEERS = ("a", "b", "c", "d")
+
+
+def describe(phase: str, incarnation: str = "1", peers=PEERS) -> dict:
+    return {"phase": phase, "peers": list(peers), "incarnation": incarnation}
+
+
+def member(cluster_id: str = "x", *, has_writer: bool = True, stores_zone: bool = True) -> dict:
+    return {
+        "phase": "member",
+        "peers": [],
+        "cluster_id": cluster_id,
+        "has_writer": has_writer,
+        "stores_zone": stores_zone,
+    }
+
+
+EMPTY = describe("empty")
+STATES = [EMPTY, describe("joining"), describe("founding"), member(), member(has_writer=False), "no answer"]
+
+
+def test_at_most_one_peer_founds_and_only_beside_empty_ones() -> None:
+    founded = 0
+    for world in itertools.product(STATES, repeat=len(PEERS)):
+        states = dict(zip(PEERS, world, strict=True))
+        founders = []
+        for own, state in states.items():
+            answers = {peer: answer for peer, answer in states.items() if peer != own}
+            has_data = state == describe("founding")
+            if (has_data or state == EMPTY) and decide(PEERS, own, answers, answers, has_data=has_data) == Found():
+                founders.append(own)
+                assert all(answer == EMPTY for answer in answers.values())
+        assert len(founders) <= 1
+        founded += len(founders)
+    assert founded == 1 + len(PEERS), "the first of four empty peers, and each peer that alone has data"
+
+
+@pytest.mark.parametrize("earlier", ["no answer", describe("empty", "0"), member()])
+def test_the_answers_must_be_confirmed_by_the_same_incarnations(earlier) -> None:
+    answers = dict.fromkeys("bcd", EMPTY)
+    assert decide(PEERS, "a", answers, {**answers, "c": earlier}, has_data=False) == Wait("")
+
+
+def test_a_peer_with_another_order_prevents_the_creation() -> None:
+    answers = {"b": describe("empty", peers="bacd"), "c": EMPTY, "d": EMPTY}
+    assert "b has another list of peers" in decide(PEERS, "a", answers, answers, has_data=False).reason
+
+
+def test_a_peer_joins_the_cluster_that_has_a_writer_without_waiting_for_the_others() -> None:
+    answers = {"b": member("old", has_writer=False), "c": member("new"), "d": "no answer"}
+    assert decide(PEERS, "a", answers, {}, has_data=False) == Join("c", "new")
+    assert "different clusters" in decide(PEERS, "a", {**answers, "b": member("old")}, {}, has_data=False).reason
+    assert "that of another" in decide(PEERS, "a", answers, {}, has_data=True).reason
+
+
+def test_the_recovery_command_is_named_only_for_a_single_survivor() -> None:
+    survivor = member(has_writer=False)
+    answers = {"b": EMPTY, "c": survivor, "d": member(has_writer=False, stores_zone=False)}
+    assert decide(PEERS, "a", answers, {}, has_data=False).reason.endswith("`aurora-mysql machine recover` on c")
+    assert "recover" not in decide(PEERS, "a", {**answers, "b": survivor}, {}, has_data=False).reason
