@@ -51,9 +51,20 @@ def test_every_setting_is_documented() -> None:
 
 @pytest.mark.parametrize(
     "name",
-    ["analytics", "backups", "capacity", "high-availability", "machines", "security", "settings", "troubleshooting"],
+    [
+        "develop/analytics",
+        "operate/backups",
+        "operate/security",
+        "operate/sizing",
+        "operate/troubleshooting",
+        "reference/backups",
+        "reference/failover",
+        "reference/limits",
+        "reference/machines",
+        "reference/settings",
+    ],
 )
 def test_pages_mention_only_existing_settings(name: str) -> None:
-    [page] = (ROOT / "docs").glob(f"*/{name}.md")
+    page = ROOT / "docs" / f"{name}.md"
     named = set(re.findall(r"`([a-z_]+_(?:s|bytes))`", page.read_text()))
     assert named and named <= {key for keys in SECTIONS.values() for key in keys}
