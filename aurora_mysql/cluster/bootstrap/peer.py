@@ -89,8 +89,12 @@ class PeerBootstrap:
             old = self._node_dir.own_machine
             own = NodeOptions(old.address, old.name, old.zone, old.region)
         own = dataclasses.replace(own, address=await self._find_own_address(own.address))
-        joining.check_address(self._config, own.address)
         is_founder = has_data and not is_member
+        try:
+            joining.check_address(self._config, own.address)
+        except ConfigError as error:
+            hint = "to run a separate cluster beside that of [machines] peers, start it with --port 0"
+            raise ConfigError(f"{error}; {hint}" if is_founder else str(error)) from None
         async with WaitingServer(
             self._config, self._peers, own.address, "founding" if is_founder else "empty"
         ) as server:

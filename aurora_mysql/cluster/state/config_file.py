@@ -47,6 +47,10 @@ def load_config(
         # `--port 0` starts a cluster beside the one that has the file's ports.
         values.pop("routing_port", None)
         values.update(manager_port=0, dns_port=0)
+        if values.get("peers") and warn is not None:
+            warn("with --port 0, this is a separate cluster, which ignores [machines] peers")
+        for name in ("peers", "secret_file", "restore_from"):
+            values.pop(name, None)
         if values.get("postgresql_port", OFF) != OFF:
             values.update(postgresql_port=0, postgresql_reader_port=0)
     if os.environ.get(MANAGER_VARIABLE) == "off":

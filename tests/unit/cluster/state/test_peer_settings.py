@@ -38,6 +38,14 @@ def test_invalid_settings_are_refused(settings, message) -> None:
         load_config(None, VALID | settings)
 
 
+def test_a_copy_on_free_ports_is_not_one_of_the_peers(tmp_path: Path) -> None:
+    (path := tmp_path / "cluster.toml").write_text(f'[machines]\npeers = "a, b, c"\nsecret_file = "{__file__}"\n')
+    warnings = []
+    assert load_config(path, {"port": 3400}).peers
+    assert not load_config(path, {"port": 0}, warnings.append).peers
+    assert "ignores [machines] peers" in warnings[0]
+
+
 def test_a_secret_must_be_long_and_ignores_the_end_of_its_line(tmp_path: Path) -> None:
     (path := tmp_path / "secret").write_bytes(b"s" * 32 + b"\r\n")
     assert read_secret(str(path)) == b"s" * 32
