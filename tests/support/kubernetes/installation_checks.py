@@ -44,7 +44,7 @@ def check_install(release: Release) -> None:
             writers += "aurora_mysql_writer 1.0" in response.read().decode().splitlines()
         assert pod["status"]["containerStatuses"][0]["restartCount"] == 0, f"{name} has restarted"
     assert writers == 1
-    last_lines = release.execute(1, "sh", "-c", "tail -qn 1 data/cluster/log/*db-1-1.log").splitlines()
+    last_lines = release.execute(1, "sh", "-c", "tail -qn 1 data/cluster/log/*-1.log").splitlines()
     assert last_lines and last_lines[0][-30:] in release.kubectl("logs", "db-1"), last_lines
 
 
