@@ -117,6 +117,7 @@ terminationGracePeriodSeconds: 120
 
 # These go into the pods unchanged.
 podSecurityContext:
+  # The PostgreSQL endpoint needs this user, which is in the image's /etc/passwd.
   runAsUser: 3306
   runAsGroup: 3306
   fsGroup: 3306

@@ -90,7 +90,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 300
-          # /live is also silent between joining the cluster and running, and a needless restart would break sessions.
+          # /live is silent for a while between joining the cluster and running, and a needless restart breaks sessions.
           livenessProbe:
             httpGet: {path: /live, port: health}
             periodSeconds: 10

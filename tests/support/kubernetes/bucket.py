@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import datetime
 import json
 
 from tests.support.cluster import wait_for
 from tests.support.kubernetes.namespaces import Namespaces
 from tests.support.kubernetes.node import NODE_ADDRESS
+from tests.support.kubernetes.release import STEP_S, Release
 
 BUCKET_URL = "s3://backups"
 ENDPOINT = f"http://{NODE_ADDRESS}:8333"
@@ -29,3 +31,21 @@ def start_bucket(namespaces: Namespaces) -> None:
     namespaces.run(
         f"echo s3.bucket.create -name {BUCKET_URL.removeprefix('s3://')} | weed shell -master=127.0.0.1:9333"
     )
+
+
+def prepare_values(release: Release) -> list[str]:
+    """Create the Secret with the credentials, and return the chart's values for the bucket, except its URL."""
+    release.create_secret("bucket", {"credentials": CREDENTIALS})
+    values = {"existingSecret": "bucket", "endpoint": ENDPOINT, "region": "us-east-1", "allowHttp": "true"}
+    return [f"backup.{name}={value}" for name, value in values.items()]
+
+
+def wait_for_backup(release: Release) -> None:
+    """Wait until the bucket has all commits so far."""
+    now = datetime.datetime.now(datetime.UTC)
+
+    def is_complete() -> bool:
+        until = release.read_status()["volume"]["archive"]["complete_until"]
+        return until is not None and datetime.datetime.fromisoformat(until) > now
+
+    wait_for(is_complete, STEP_S, "the backup", every_s=2)

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 
 from tests.support.cluster import wait_for
+from tests.support.kubernetes import bucket
 from tests.support.kubernetes.load import Load, write_rows
 from tests.support.kubernetes.node import DNS_CACHE_S
 from tests.support.kubernetes.release import STEP_S, CommandError, Release
@@ -127,13 +128,14 @@ def check_alone(release: Release) -> None:
 
 def check_recovery(release: Release) -> None:
     """Empty two pods at once. They wait for the forced recovery of the third, as the manual describes it."""
-    release.install()
+    url = f"{bucket.BUCKET_URL}/{release.namespace}"
+    release.install(*bucket.prepare_values(release), f"backup.url={url}/old")
     release.wait_for_health()
     load = write_rows(release)
     _empty_pods(release, 0, 2)
     _assert_waits(release, 0, 2)
     assert "machine recover" in release.kubectl("logs", "db-0")
-    release.change("maintenance=true")
+    release.change("maintenance=true", f"backup.url={url}/new")
     release.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=db")
     _wait_for_container(release, 1)
     release.execute(1, "aurora-mysql", "machine", "recover", "--accept-data-loss")
@@ -142,3 +144,5 @@ def check_recovery(release: Release) -> None:
     release.wait_for_rollout()
     release.wait_for_health()
     load.check_rows(release)
+    bucket.wait_for_backup(release)
+    assert f"{url}/new is ok" in release.execute(0, "aurora-mysql", "backup", "verify")

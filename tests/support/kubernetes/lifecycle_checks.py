@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import datetime
-
 import pytest
 
 from tests.support.cluster import wait_for
@@ -71,29 +69,12 @@ def check_reinstall(release: Release) -> None:
     load.check_rows(release)
 
 
-def _list_bucket_values(release: Release) -> list[str]:
-    release.create_secret("bucket", {"credentials": bucket.CREDENTIALS})
-    values = {"existingSecret": "bucket", "endpoint": bucket.ENDPOINT, "region": "us-east-1", "allowHttp": "true"}
-    return [f"backup.{name}={value}" for name, value in values.items()]
-
-
-def _wait_for_backup(release: Release) -> None:
-    """Wait until the bucket has all commits so far."""
-    now = datetime.datetime.now(datetime.UTC)
-
-    def is_complete() -> bool:
-        until = release.read_status()["volume"]["archive"]["complete_until"]
-        return until is not None and datetime.datetime.fromisoformat(until) > now
-
-    wait_for(is_complete, STEP_S, "the backup", every_s=2)
-
-
 def check_restore(release: Release) -> None:
     """Delete a release with its volumes and Secrets, and restore the bucket into a new one with the saved key."""
     url = f"{bucket.BUCKET_URL}/{release.namespace}"
-    release.install(*_list_bucket_values(release), f"backup.url={url}/old")
+    release.install(*bucket.prepare_values(release), f"backup.url={url}/old")
     load = write_rows(release)
-    _wait_for_backup(release)
+    bucket.wait_for_backup(release)
     key = release.read_secret("encryption", "key")
     release.uninstall()
     release.kubectl("delete", "pvc,secrets", "--all")
@@ -101,18 +82,18 @@ def check_restore(release: Release) -> None:
     restored = Release("restored", release.namespace, release.directory)
     restored.create_secret("saved", {"key": key})
     values = [f"backup.url={url}/new", f"restore.from={url}/old", "encryption.existingSecret=saved"]
-    restored.install(*_list_bucket_values(restored), *values)
+    restored.install(*bucket.prepare_values(restored), *values)
     restored.execute(0, "aurora-mysql", "password", "reset")
     load.check_rows(restored)
     restored.wait_for_health()
-    _wait_for_backup(restored)
+    bucket.wait_for_backup(restored)
     assert f"{url}/new is ok" in restored.execute(1, "aurora-mysql", "backup", "verify")
 
 
 def check_bucket_move(release: Release) -> None:
     """Give a bucket to a release that had none, and restart it."""
     url = f"{bucket.BUCKET_URL}/{release.namespace}"
-    release.install(*_list_bucket_values(release))
+    release.install(*bucket.prepare_values(release))
     load = write_rows(release)
     release.wait_for_health()
     options = ["--endpoint", bucket.ENDPOINT, "--region", "us-east-1", "--allow-http"]
@@ -120,6 +101,6 @@ def check_bucket_move(release: Release) -> None:
     release.execute(0, "aurora-mysql", "bucket", "move", url, *options)
     release.kubectl("rollout", "restart", "statefulset/db")
     release.wait_for_rollout()
-    _wait_for_backup(release)
+    bucket.wait_for_backup(release)
     assert f"{url} is ok" in release.execute(1, "aurora-mysql", "backup", "verify")
     load.check_rows(release)
