@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
-from tests.support.cluster import wait_for
+from tests.support.cluster import ask_supervisor, wait_for
 from tests.support.machines.fleet import Fleet
 from tests.support.manager import MASTER_PASSWORD, MASTER_USER, query
 
@@ -156,6 +156,16 @@ def test_a_cluster_is_cloned_and_backtracked(api):
     wait_for(lambda: "shop" not in str(api.retry(3, "rds", "describe_db_clusters")), 60, "the name to be free")
 
 
+def restart_and_check_readiness(api, host):
+    """A machine is ready only when it is also back in the quorum of the API's cluster."""
+    host.process.terminate()
+    host.begin()
+    wait_for(lambda: host.status() and host.ask("is_ready"), 120, "the machine to be ready", every_s=0.05)
+    [cluster] = ManagerDir(DataDir(host.data_dir)).list_cluster_dirs()
+    with api.fleet.network.inside(host.number):
+        assert ask_supervisor(cluster.root, "is_ready")
+
+
 def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snapshot(api):
     cluster = create_shop(api)
     assert api.call(2, "rds", "describe_db_log_files", DBInstanceIdentifier="shop-2")["DescribeDBLogFiles"]
@@ -171,6 +181,7 @@ def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snaps
     api.wait_for_snapshot(2, "first")
     leader, _ = api.fleet.writer()
     survivor = leader.number % 3 + 1
+    restart_and_check_readiness(api, api.fleet[survivor])
     api.retry(leader.number, "iam", "create_user", UserName="last")
     leader.kill()
 

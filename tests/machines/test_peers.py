@@ -199,5 +199,5 @@ def test_live_fails_without_the_supervisor(fleet: PeerFleet) -> None:
 def test_a_surviving_reader_machine_prevents_a_new_cluster(fleet: PeerFleet) -> None:
     fleet.empty(1, 2, 3, 5)
     fleet.begin(1, 2, 3)
-    fleet.wait_for_output(1, "If the first three machines have all lost their data")
+    fleet.wait_for_output(1, "Those machines store no zone")
     assert list(fleet.read_cluster_ids()) == [4]

@@ -10,6 +10,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from aurora_mysql.cluster.fleet.peer_messages import PeerState
+from aurora_mysql.network.roster import ZONE_QUORUM
+
+_RECOVER = "aurora-mysql machine recover"
 
 #: The state of each other peer by its address, or the reason why the state is unknown.
 Answers = Mapping[str, PeerState | str]
@@ -53,6 +56,8 @@ def decide(
         return Wait(f"a cluster is created only when all peers answer; {unknown}")
     if differing := [address for address, state in states.items() if list(state["peers"]) != list(peers)]:
         return Wait(f"{', '.join(differing)} has another list of peers: give all machines the same, in the same order")
+    if expired := [address for address, state in states.items() if state["phase"] == "expired"]:
+        return Wait(f"{', '.join(expired)} has the files of a cluster: for a new one, move its data directory away")
     if founders or not (has_data or own == peers[0]):
         return Wait(f"{(founders or peers)[0]} creates the cluster; if that takes long, see its output")
     if joining := [address for address, state in states.items() if state["phase"] != "empty"]:
@@ -71,18 +76,26 @@ def _choose_member(members: Mapping[str, PeerState], answers: Answers) -> Join |
     unknown = _describe_unknown(answers)
     reason = f"the cluster on {', '.join(members)} has no writer that could admit this machine"
     reason += f"; {unknown}" if unknown else ""
-    survivors = [address for address, state in members.items() if state["stores_zone"]]
+    advice = _advise(members)
+    return Wait(f"{reason}. {advice}" if advice else reason)
+
+
+def _advise(members: Mapping[str, PeerState]) -> str:
+    """Return what the operator can do if the members never get a writer."""
+    survivors = [address for address, state in members.items() if state["zones"]]
+    remote = [address for address, state in members.items() if state["is_in_other_region"]]
+    if any(state["zones"] >= ZONE_QUORUM for state in members.values()):
+        return ""
     if len(survivors) == 1:
-        reason += (
-            ". If two of the first three machines have lost their data for good, run `aurora-mysql machine recover`"
-            f" on {survivors[0]}"
-        )
-    elif not survivors:
-        reason += (
-            ". If the first three machines have all lost their data, empty the data directories of the others too,"
-            " and set [chunk_store] restore_from"
-        )
-    return Wait(reason)
+        return f"If the other two zones have lost their data for good, run `{_RECOVER}` on {survivors[0]}"
+    if survivors:  # one may have been emptied too, and have joined just before this one lost its data
+        return f"If only one machine still has its data, stop the others, and run `{_RECOVER}` on that one"
+    if remote:
+        return f"If the writer's region is lost for good, run `aurora-mysql region promote` on {remote[0]}"
+    return (
+        "Those machines store no zone. If all zones have lost their data, and you have a backup, move the data"
+        " directories of those machines away, and set [chunk_store] restore_from"
+    )
 
 
 def _describe_unknown(answers: Answers) -> str:

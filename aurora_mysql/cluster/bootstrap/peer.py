@@ -17,7 +17,10 @@ from aurora_mysql.cluster.bootstrap.decision import Answers, Found, Join, Wait, 
 from aurora_mysql.cluster.bootstrap.server import WaitingServer
 from aurora_mysql.cluster.bootstrap.unfinished import UnfinishedAttempt
 from aurora_mysql.cluster.fleet import join as joining
+from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
 from aurora_mysql.cluster.fleet.join import NodeOptions
+from aurora_mysql.cluster.fleet.peer_messages import Phase
+from aurora_mysql.cluster.fleet.sidecars import SIDECARS
 from aurora_mysql.cluster.fleet.signed_messages import read_secret
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -82,8 +85,9 @@ class PeerBootstrap:
             self._directory.check_unused()
             self._directory.exclude_from_git()
         if is_member and not self._node_dir.has_expired:
-            if len(self._node_dir.roster.machines) == 1:
-                await self._adopt_bucket()
+            if len(self._node_dir.roster.machines) == 1 and self._needs_bucket():
+                async with WaitingServer(self._config, self._peers, self._node_dir.own_machine.address, "founding"):
+                    await self._adopt_bucket()
             return None
         if is_member:
             old = self._node_dir.own_machine
@@ -95,11 +99,10 @@ class PeerBootstrap:
         except ConfigError as error:
             hint = "to run a separate cluster beside that of [machines] peers, start it with --port 0"
             raise ConfigError(f"{error}; {hint}" if is_founder else str(error)) from None
-        async with WaitingServer(
-            self._config, self._peers, own.address, "founding" if is_founder else "empty"
-        ) as server:
+        phase: Phase = "expired" if is_member else "founding" if is_founder else "empty"
+        async with WaitingServer(self._config, self._peers, own.address, phase) as server:
             with self._reason_file.published():
-                if not await self._wait(server, own, is_founder=is_founder, may_create=may_create and not is_member):
+                if not await self._wait(server, own, phase, may_create=may_create and not is_member):
                     return None
                 server.set_phase("founding")
                 return await self._prepare_founding(own)
@@ -116,9 +119,10 @@ class PeerBootstrap:
             raise ConfigError(f"{found} an address of this machine: name its entry with --address")
         return local[0]
 
-    async def _wait(self, server: WaitingServer, own: NodeOptions, *, is_founder: bool, may_create: bool) -> bool:
+    async def _wait(self, server: WaitingServer, own: NodeOptions, phase: Phase, *, may_create: bool) -> bool:
         """Return True when this machine may found the cluster, and False when it has joined."""
         others = [peer for peer in self._peers if peer != own.address]
+        is_founder = phase == "founding"
         earlier: Answers = {}
         while True:
             client = PeerClient(read_secret(self._config.secret_file), self._config.machine_port)
@@ -132,7 +136,7 @@ class PeerBootstrap:
                     server.set_phase("joining")
                     if not (reason := await self._try_join(client, step, own)):
                         return False
-                    server.set_phase("empty")
+                    server.set_phase(phase)
                 case Wait(reason):
                     pass
             self._note_reason(reason)
@@ -151,7 +155,9 @@ class PeerBootstrap:
     async def _try_join(self, client: PeerClient, step: Join, own: NodeOptions) -> str:
         """Return an empty string after joining, and otherwise the reason for the failure."""
         state = self._directory.load() if self._directory.exists() else None
-        if state is not None and state.cluster_id != step.cluster_id:
+        if state is None:
+            joining.check_no_manager_state(self._directory)
+        elif state.cluster_id != step.cluster_id:
             raise ConfigError(f"{self._directory.root} is of another cluster than the peers: use an empty directory")
         key = certificates.new_key()
         request = joining.build_request(self._config, own, key)
@@ -160,6 +166,10 @@ class PeerBootstrap:
             response = await client.join(step.address, request)
         except ConfigError as error:
             return f"{step.address} has not admitted this machine: {error}"
+        if state is not None and response["roster"]["version"][0] != self._node_dir.roster.version[0]:
+            # A promoted region keeps the cluster's id, but reuses the LSNs of commits that these files may have.
+            self._node_dir.mark_removed(has_expired=False)
+            self._node_dir.check_member()
         self._attempt.begin()
         state = joining.install_response(self._config, self._directory, response, key, state)
         self._attempt.finish()
@@ -174,18 +184,22 @@ class PeerBootstrap:
             staging_dir = self._attempt.staging_dir
             created = await asyncio.to_thread(backups.restore, config, self._directory, staging_dir, self._check_stop)
             self._report(f"restored to {format_instant(created.time_us)}")
-        if self._directory.exists():
+        if self._directory.exists() and self._needs_bucket():
             await self._adopt_bucket()
         name, zone = joining.choose_defaults(self._peers.index(own.address))
         return Founding(dataclasses.replace(own, name=own.name or name, zone=own.zone or zone), cluster_id)
 
-    async def _adopt_bucket(self) -> None:
-        """Give a restored or recovered cluster the configured bucket. The machine is the cluster's only one."""
+    def _needs_bucket(self) -> bool:
+        """Return True for a stopped cluster that lacks the configured bucket, as after a restore or a recovery."""
         directory = self._directory
         state = directory.load()
-        is_running = any(directory.find_process(spec.id) for spec in state.members)
-        if self._config.medium.url and not state.medium.url and not is_running:
-            await asyncio.to_thread(backups.move_to_bucket, directory, self._config.medium, self._check_stop)
+        if state.medium.url or state.name != self._config.name or is_recovery_unfinished(directory):
+            return False  # the start reports the last two
+        is_running = any(map(directory.find_process, (*SIDECARS, *(spec.id for spec in state.members))))
+        return bool(self._config.medium.url) and not is_running
+
+    async def _adopt_bucket(self) -> None:
+        await asyncio.to_thread(backups.move_to_bucket, self._directory, self._config.medium, self._check_stop)
 
     def _check_stop(self) -> None:
         if self._stop.is_set():

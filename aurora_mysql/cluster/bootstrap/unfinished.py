@@ -11,12 +11,13 @@ import shutil
 import uuid
 from pathlib import Path
 
+from aurora_mysql.cluster.fleet.join import SHARED_FILES
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.util import path_checks
-from aurora_mysql.util.durable_files import sync_directory, write_durably
+from aurora_mysql.util.durable_files import strip_temporary_suffix, sync_directory, write_durably
 
 #: An interrupted attempt may have left these, besides the files that any failed start leaves.
-_PARTS = ("volume", "machine", "managed")
+_PARTS = frozenset({"volume", "machine", "managed", *(name.partition("/")[0] for name in SHARED_FILES)} - {"run"})
 
 
 class UnfinishedAttempt:
@@ -42,10 +43,12 @@ class UnfinishedAttempt:
         """Delete what an attempt has written, unless it has completed the directory."""
         if self._directory.exists() or not path_checks.exists(self._path):
             return
-        for path in (self.staging_dir, *(self._directory.root / part for part in _PARTS)):
-            if path_checks.exists(path):
+        parts = [path for path in self._directory.root.iterdir() if strip_temporary_suffix(path.name) in _PARTS]
+        for path in (self.staging_dir, *parts):
+            if path_checks.is_dir(path):
                 shutil.rmtree(path)
-        self._directory.password_path.unlink(missing_ok=True)
+            else:
+                path.unlink(missing_ok=True)
 
     def finish(self) -> None:
         """Note that the directory is complete. This must be durable before the first instance starts."""

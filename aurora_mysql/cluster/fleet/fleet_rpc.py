@@ -123,6 +123,10 @@ class PeerRpc(Protocol):
     def admit_peer(self, *, request: JoinRequest) -> JoinResponse:
         """Admit a machine whose signature a member has checked."""
 
+    @strict_method
+    def list_api_clusters(self, *, address: str) -> list[str]:
+        """Return the resource ids of the API's clusters that are ready here, and have a zone at `address`."""
+
 
 class GatewayRpc(Protocol):
     """The methods that the gateway offers to its machine's supervisor."""

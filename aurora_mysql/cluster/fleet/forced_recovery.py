@@ -93,7 +93,8 @@ def plan_recovery(directory: DataDir, root: RootKey | None) -> RecoveryPlan:
     if roster.is_majority(alive):
         raise ConfigError(
             f"no forced recovery is needed: most zones are on {', '.join(alive)}. Keep the cluster running on"
-            " those machines, and replace or remove any machine that is lost"
+            " those machines, and replace or remove any machine that is lost. If one of them has lost its data too,"
+            " stop it first"
         )
     zones = [zone for zone in ZONES if roster.zone_owner(zone).name == node_dir.name]
     if not zones:

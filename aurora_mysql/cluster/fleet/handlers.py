@@ -10,7 +10,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
-from aurora_mysql.cluster.fleet import election, join
+from aurora_mysql.cluster.fleet import api_clusters, election, join
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinResponse, PeerRpc, TermFields
 from aurora_mysql.cluster.fleet.peer_messages import PeerRequest, PeerState, describe_wrong_target
 from aurora_mysql.cluster.fleet.problem_log import ProblemLog
@@ -71,6 +71,7 @@ class FleetRequests:
             PeerRpc.join.bind(roster_controller.join),
             PeerRpc.admit_peer.bind(roster_controller.join),
             PeerRpc.answer_peer.bind(self._answer_peer),
+            PeerRpc.list_api_clusters.bind(self._list_api_clusters),
             MachinesRpc.machines.bind(self.machines),
             MachinesRpc.region_promote.bind(self._promote_region),
             MachinesRpc.invite.bind(roster_controller.create_join_token),
@@ -122,14 +123,19 @@ class FleetRequests:
             raise ControlError(refusal)
         if "join" in request:
             return await self.handle(PeerRpc.admit_peer(request=request["join"]))
+        roster = self._node_dir.roster
         state: PeerState = {
             "phase": "member",
             "peers": parse_peers(self._group.config.peers),
             "cluster_id": self._group.state.cluster_id,
             "has_writer": self._fleet.writer is not None,
-            "stores_zone": own in self._node_dir.roster.zone_owners(),
+            "zones": roster.kept_by.count(own.name),
+            "is_in_other_region": own.region != roster.region,
         }
         return state
+
+    async def _list_api_clusters(self, address: str) -> list[str]:
+        return await api_clusters.list_running(self._group.directory, address)
 
     def _should_forward(self, request: Request[object]) -> bool:
         return request.is_for(*_WRITER_METHODS) and self._group.writer() is None

@@ -40,7 +40,7 @@ DEFAULT_REGION = "main"
 _PREFIX, _NAMED_PREFIX = "amj1-", "amj2-"
 _TIMEOUT_S = 30.0
 #: Files that are identical on all machines, so that clients can't notice which machine serves them.
-_SHARED_FILES = (
+SHARED_FILES = (
     *("admin-password", "server.pem", "login-key.pem", "run/token", "machine/authority.*"),
     *("machine/peers/*.pem", "volume/az-*/keyrings/*.json", "volume/az-*/copies.json"),
     "managed/security_groups",  # the new machine must not be open until its manager has the rules
@@ -136,8 +136,7 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
     Raises:
         ConfigError: the cluster is unreachable or rejects the request.
     """
-    if ManagerDir(directory).state_path.exists():
-        raise ConfigError(f"{directory.root} contains another manager's state: join with an empty data directory")
+    check_no_manager_state(directory)
     key = certificates.new_key()
     context = create_unverified_context()  # the token pins the certificate instead
     try:
@@ -157,6 +156,12 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: NodeOptio
     if "refused" in received:
         raise ConfigError(f"the cluster refused the join request: {received['refused']}")
     return install_response(config, directory, received, key)
+
+
+def check_no_manager_state(directory: DataDir) -> None:
+    """Raise ConfigError if a manager has run in the directory, because a join would replace its state."""
+    if ManagerDir(directory).state_path.exists():
+        raise ConfigError(f"{directory.root} contains another manager's state: join with an empty data directory")
 
 
 def create_unverified_context() -> ssl.SSLContext:
@@ -250,7 +255,7 @@ def build_join_response(
     directory: DataDir, state: ClusterState, roster: Roster, name: str, certificate: str
 ) -> JoinResponse:
     """Build the response that :func:`join` receives."""
-    paths = [path for pattern in _SHARED_FILES for path in directory.root.glob(pattern)]
+    paths = [path for pattern in SHARED_FILES for path in directory.root.glob(pattern)]
     return {
         "name": name,
         "certificate": certificate,

@@ -8,8 +8,9 @@ from typing import Literal, NotRequired, TypedDict
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest
 
 #: "empty": the machine has no data. "joining": it has asked a member to admit it. "founding": it has data, or is
-#: creating it, but is not yet part of a cluster of several machines. "member": it is part of one.
-Phase = Literal["empty", "joining", "founding", "member"]
+#: creating it, but is not yet part of a cluster of several machines. "member": it is part of one. "expired": it
+#: has the files of a cluster that has removed it for being lost.
+Phase = Literal["empty", "joining", "founding", "member", "expired"]
 
 
 class PeerRequest(TypedDict):
@@ -29,7 +30,7 @@ class PeerState(TypedDict):
     Attributes:
         peers: its list of peers.
         incarnation: only before it is a member. The value changes whenever the phase may have changed.
-        cluster_id, has_writer, stores_zone: only from a member.
+        cluster_id, has_writer, zones, is_in_other_region: only from a member. It stores `zones` zones.
     """
 
     phase: Phase
@@ -37,7 +38,8 @@ class PeerState(TypedDict):
     incarnation: NotRequired[str]
     cluster_id: NotRequired[str]
     has_writer: NotRequired[bool]
-    stores_zone: NotRequired[bool]
+    zones: NotRequired[int]
+    is_in_other_region: NotRequired[bool]
 
 
 def describe_wrong_target(request: PeerRequest, own_address: str) -> str:

@@ -8,7 +8,7 @@ import secrets
 import time
 from collections.abc import Callable, Mapping
 
-from aurora_mysql.cluster.fleet import admission, election, etcd
+from aurora_mysql.cluster.fleet import admission, api_clusters, election, etcd
 from aurora_mysql.cluster.fleet import join as joining
 from aurora_mysql.cluster.fleet.election import ElectionView
 from aurora_mysql.cluster.fleet.etcd_health import OK, RebuildSchedule, should_rebuild_without_writer
@@ -99,7 +99,9 @@ class RosterController:
         self._lost_since_s = {machine.certificate: known.get(machine.certificate, now_s) for machine in lost}
         lost_s = {machine.name: now_s - self._lost_since_s[machine.certificate] for machine in lost}
         expired = admission.find_expired(view.roster, lost_s, timeout_s)
-        if expired is not None and self._is_replicated(view):
+        if expired is None or api_clusters.list_stored_on(self._group.directory, expired.address):
+            return
+        if self._is_replicated(view):
             log.warning("removing %s, which has been lost for %.0f s", expired.name, lost_s[expired.name])
             self._publish(view.roster.expire(expired))
 

@@ -165,7 +165,7 @@ class Requests:
 
     async def _is_ready(self) -> bool:
         supervisor = self._supervisor
-        return supervisor.is_in_quorum and not self._group.is_stopping
+        return supervisor.is_in_quorum and not (self._group.is_stopping or supervisor.suspended)
 
     async def _volume(self) -> VolumeDocument | None:
         writer = self._group.writer()

@@ -198,7 +198,7 @@ class Supervisor:
     async def _watch_readiness(self, handle_request: Send) -> None:
         await self.ready.wait()
         if self.fleet is not None:
-            await wait_until_in_quorum(self.fleet, handle_request, has_peers=bool(self.group.config.peers))
+            await wait_until_in_quorum(self.group, self.fleet.state, handle_request)
         self.is_in_quorum = True
 
     async def _listen_for_requests(self) -> int:

@@ -15,18 +15,27 @@ def describe(phase: str, incarnation: str = "1", peers=PEERS) -> dict:
     return {"phase": phase, "peers": list(peers), "incarnation": incarnation}
 
 
-def member(cluster_id: str = "x", *, has_writer: bool = True, stores_zone: bool = True) -> dict:
+def member(cluster_id: str = "x", *, has_writer: bool = True, zones: int = 1, is_remote: bool = False) -> dict:
     return {
         "phase": "member",
         "peers": [],
         "cluster_id": cluster_id,
         "has_writer": has_writer,
-        "stores_zone": stores_zone,
+        "zones": zones,
+        "is_in_other_region": is_remote,
     }
 
 
 EMPTY = describe("empty")
-STATES = [EMPTY, describe("joining"), describe("founding"), member(), member(has_writer=False), "no answer"]
+STATES = [
+    EMPTY,
+    describe("joining"),
+    describe("founding"),
+    describe("expired"),
+    member(),
+    member(has_writer=False),
+    "no answer",
+]
 
 
 def test_at_most_one_peer_founds_and_only_beside_empty_ones() -> None:
@@ -63,8 +72,16 @@ def test_a_peer_joins_the_cluster_that_has_a_writer_without_waiting_for_the_othe
     assert "that of another" in decide(PEERS, "a", answers, {}, has_data=True).reason
 
 
-def test_the_recovery_command_is_named_only_for_a_single_survivor() -> None:
-    survivor = member(has_writer=False)
-    answers = {"b": EMPTY, "c": survivor, "d": member(has_writer=False, stores_zone=False)}
-    assert decide(PEERS, "a", answers, {}, has_data=False).reason.endswith("`aurora-mysql machine recover` on c")
-    assert "recover" not in decide(PEERS, "a", {**answers, "b": survivor}, {}, has_data=False).reason
+@pytest.mark.parametrize(
+    ("others", "ending"),
+    [
+        ({"c": {}, "d": {"zones": 0}}, "`aurora-mysql machine recover` on c"),
+        ({"b": {}, "c": {}}, "stop the others, and run `aurora-mysql machine recover` on that one"),
+        ({"d": {"zones": 0, "is_remote": True}}, "`aurora-mysql region promote` on d"),
+        ({"d": {"zones": 0}}, "set [chunk_store] restore_from"),
+        ({"b": {"zones": 3}}, "has no writer that could admit this machine"),
+    ],
+)
+def test_the_advice_fits_the_survivors(others, ending) -> None:
+    answers = dict.fromkeys("bcd", EMPTY) | {peer: member(has_writer=False, **rest) for peer, rest in others.items()}
+    assert decide(PEERS, "a", answers, {}, has_data=False).reason.endswith(ending)

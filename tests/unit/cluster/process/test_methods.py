@@ -45,7 +45,7 @@ WIRE_NAMES = {
     MachinesRpc: """machines() invite(valid_s) revoke(digest) machine_remove(name) region_switch(region)
         region_promote(passed_on)""",
     PeerRpc: """report(version,revision) checkpoint(needs_proof) take_over(instance,after) keep_password(text)
-        join(request) answer_peer(signed) admit_peer(request)""",
+        join(request) answer_peer(signed) admit_peer(request) list_api_clusters(address)""",
 }
 
 
