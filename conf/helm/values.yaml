@@ -30,7 +30,7 @@ resources:
 # The chart generates each Secret for which you name no `existingSecret`, and keeps it when you uninstall the release.
 admin:
   user: admin
-  # A Secret with the entry `password`, which a new cluster gives to this account.
+  # A Secret with the entry `password`, which a new cluster, or `aurora-mysql password reset`, gives to this account.
   existingSecret: ""
 
 peers:

@@ -11,6 +11,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   {{- include "aurora-mysql.keptMetadata" (list . "admin") | nindent 2 }}
+immutable: true
 data:
   password: {{ lookup "v1" "Secret" $namespace (print $name "-admin") | dig "data" "password" (randAlphaNum 32 | b64enc) | quote }}
 {{- end }}

@@ -91,7 +91,7 @@ def check_restore(release: Release) -> None:
 
 
 def check_bucket_move(release: Release) -> None:
-    """Give a bucket to a release that had none, and restart it."""
+    """Give a bucket to a release that had none."""
     url = f"{bucket.BUCKET_URL}/{release.namespace}"
     release.install(*bucket.prepare_values(release))
     load = write_rows(release)
@@ -99,8 +99,7 @@ def check_bucket_move(release: Release) -> None:
     options = ["--endpoint", bucket.ENDPOINT, "--region", "us-east-1", "--allow-http"]
     options += ["--credentials-file", "/etc/aurora-mysql/bucket/credentials"]
     release.execute(0, "aurora-mysql", "bucket", "move", url, *options)
-    release.kubectl("rollout", "restart", "statefulset/db")
-    release.wait_for_rollout()
+    release.upgrade(f"backup.url={url}")
     bucket.wait_for_backup(release)
     assert f"{url} is ok" in release.execute(1, "aurora-mysql", "backup", "verify")
     load.check_rows(release)
