@@ -54,6 +54,7 @@ def test_a_partition_delays_the_creation(fleet: PeerFleet) -> None:
     fleet.wait_for_output(3, f"only when all peers answer; {address(1)}: ")
     assert (fleet.probe(3, "/live"), fleet.probe(3, "/ready"), fleet.probe(3, "/health")) == (200, 503, 503)
     assert "this machine is waiting for its cluster" in fleet[3].cli("status").stderr
+    assert "has not joined its peers' cluster yet" in fleet[3].cli("url").stderr
     fleet[1], fleet[2]
     fleet.network.cut([1], [3])
     fleet.begin(1, 2)

@@ -46,16 +46,20 @@ def decide(
     members = {address: state for address, state in states.items() if state["phase"] == "member"}
     founders = [address for address, state in states.items() if state["phase"] == "founding"]
     if has_data and (members or founders):
-        return Wait(
-            f"this machine has the data of one cluster, and {', '.join([*members, *founders])} that of another:"
-            " stop the machines whose data you don't want, and move their data directories away"
-        )
+        advice = "To run this directory as a separate cluster, start it with --port 0"
+        return Wait(f"{_describe_two_clusters('this machine', [*members, *founders])}. {advice}")
+    if founders and members and not any(state["has_writer"] for state in members.values()):
+        return Wait(_describe_two_clusters(founders[0], list(members)))
     if members:
         return _choose_member(members, answers)
+    for address, state in states.items():
+        if list(state["peers"]) != list(peers):
+            return Wait(
+                f"{address} has another list of peers, {', '.join(state['peers'])}: give all machines the same list, in"
+                " the same order, and restart those that you change"
+            )
     if unknown := _describe_unknown(answers):
-        return Wait(f"a cluster is created only when all peers answer; {unknown}")
-    if differing := [address for address, state in states.items() if list(state["peers"]) != list(peers)]:
-        return Wait(f"{', '.join(differing)} has another list of peers: give all machines the same, in the same order")
+        return Wait(f"no cluster was found, and one is created only when all peers answer; {unknown}")
     if expired := [address for address, state in states.items() if state["phase"] == "expired"]:
         return Wait(f"{', '.join(expired)} has the files of a cluster: for a new one, move its data directory away")
     if founders or not (has_data or own == peers[0]):
@@ -64,6 +68,13 @@ def decide(
         return Wait(f"{', '.join(joining)} is joining a cluster")
     # The answers of one round are from different moments. Between two equal rounds, all peers were empty at once.
     return Found() if answers == earlier else Wait("")
+
+
+def _describe_two_clusters(one: str, others: Sequence[str]) -> str:
+    return (
+        f"{one} has the data of one cluster, and {', '.join(others)} that of another: stop the machines whose data you"
+        " don't want, and move their data directories away"
+    )
 
 
 def _choose_member(members: Mapping[str, PeerState], answers: Answers) -> Join | Wait:

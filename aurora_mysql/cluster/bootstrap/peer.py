@@ -114,9 +114,13 @@ class PeerBootstrap:
             return given
         are_local = await asyncio.gather(*map(is_local_address, self._peers))
         local = [peer for peer, is_local in zip(self._peers, are_local, strict=True) if is_local]
-        if len(local) != 1:
-            found = f"{' and '.join(local)} are all" if local else "none of [machines] peers is"
-            raise ConfigError(f"{found} an address of this machine: name its entry with --address")
+        if not local:
+            raise ConfigError(
+                "none of [machines] peers is an address of this machine: correct its entry, or add one."
+                f" The list has {', '.join(self._peers)}"
+            )
+        if len(local) > 1:
+            raise ConfigError(f"{' and '.join(local)} are all addresses of this machine: choose one with --address")
         return local[0]
 
     async def _wait(self, server: WaitingServer, own: NodeOptions, phase: Phase, *, may_create: bool) -> bool:

@@ -239,7 +239,7 @@ async def _meet_peers(
         directory.check_unused()
     directory.prepare_run()
     directory.lock_supervisor().close()
-    with lock_file(directory.run / "peers.lock", f"another process is already starting in {directory.root}"):
+    with lock_file(directory.peers_lock_path, f"another process is already starting in {directory.root}"):
         founding = await PeerBootstrap(config, directory, stop, print_progress).run(own, may_create=may_create)
         yield (own, "") if founding is None else (founding.own, founding.cluster_id)
 

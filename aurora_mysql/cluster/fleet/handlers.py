@@ -122,6 +122,10 @@ class FleetRequests:
         if refusal := describe_wrong_target(request, own.address):
             raise ControlError(refusal)
         if "join" in request:
+            view = self._fleet.view()
+            for machine in view.roster.machines:
+                if machine.address == request["join"]["address"] and not view.is_lost(machine.name):
+                    raise ControlError(f"it waits until the old {machine.name} at this address counts as lost")
             return await self.handle(PeerRpc.admit_peer(request=request["join"]))
         roster = self._node_dir.roster
         state: PeerState = {

@@ -141,6 +141,8 @@ class DataDir:
         self.load_histories = self.root / "load"
         self.state_path = self.root / "cluster.json"
         self.password_path = self.root / "admin-password"
+        #: A machine of `[machines] peers` locks this while it prepares the directory.
+        self.peers_lock_path = self.run / "peers.lock"
         self.formats = ClusterFormats(self.root)
 
     def instance(self, instance_id: str) -> Path:
@@ -288,6 +290,10 @@ class DataDir:
             document.update({name: _read_port(self.root / file) for name, file in _PORT_FILES.items()})
             state = ClusterState(**document, members=members, medium=medium, formats=formats)
         except FileNotFoundError:
+            if path_checks.exists(self.peers_lock_path):
+                raise ConfigError(
+                    f"{self.root} has not joined its peers' cluster yet: `aurora-mysql start` says what it waits for"
+                ) from None
             raise ConfigError(
                 f"{self.root} is not a cluster data directory (no cluster.json): specify the right one with --data-dir"
             ) from None

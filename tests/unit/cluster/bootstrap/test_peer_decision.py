@@ -61,8 +61,8 @@ def test_the_answers_must_be_confirmed_by_the_same_incarnations(earlier) -> None
 
 
 def test_a_peer_with_another_order_prevents_the_creation() -> None:
-    answers = {"b": describe("empty", peers="bacd"), "c": EMPTY, "d": EMPTY}
-    assert "b has another list of peers" in decide(PEERS, "a", answers, answers, has_data=False).reason
+    answers = {"b": describe("empty", peers="bacd"), "c": EMPTY, "d": "no answer"}
+    assert "b has another list of peers, b, a, c, d" in decide(PEERS, "a", answers, answers, has_data=False).reason
 
 
 def test_a_peer_joins_the_cluster_that_has_a_writer_without_waiting_for_the_others() -> None:
@@ -85,3 +85,10 @@ def test_a_peer_joins_the_cluster_that_has_a_writer_without_waiting_for_the_othe
 def test_the_advice_fits_the_survivors(others, ending) -> None:
     answers = dict.fromkeys("bcd", EMPTY) | {peer: member(has_writer=False, **rest) for peer, rest in others.items()}
     assert decide(PEERS, "a", answers, {}, has_data=False).reason.endswith(ending)
+
+
+def test_a_forgotten_member_beside_a_restored_cluster_is_not_offered_for_a_recovery() -> None:
+    answers = {"b": describe("founding"), "c": member(has_writer=False), "d": EMPTY}
+    assert (
+        "b has the data of one cluster, and c that of another" in decide(PEERS, "a", answers, {}, has_data=False).reason
+    )
