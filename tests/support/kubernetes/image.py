@@ -7,21 +7,29 @@ import os
 import shutil
 import ssl
 import subprocess
+import time
 from pathlib import Path
 
 BASE = "docker.io/library/debian:bookworm-slim"
 SANDBOX = "localhost/sandbox:latest"
 # Only the security updates have the required Rust.
 _SECURITY_UPDATES = "deb http://deb.debian.org/debian-security bookworm-security main\n"
+# Each change to the core adds gigabytes of layers, and the base image needs its updates.
+_MAX_CACHE_AGE_S = 7 * 86400
 _AUTHORITIES = "/run/build-authorities.crt"
 
 
 class Builder:
-    """Buildah with its images and layers in `cache`. It needs root."""
+    """Buildah with its images and layers in `cache`, for a week. It needs root."""
 
     def __init__(self, cache: Path) -> None:
         self._directory = cache / "buildah"
+        stamp = self._directory / "created"
+        if stamp.exists() and time.time() - stamp.stat().st_mtime > _MAX_CACHE_AGE_S:
+            shutil.rmtree(self._directory)
         (self._directory / "tmp").mkdir(parents=True, exist_ok=True)
+        if not stamp.exists():
+            stamp.touch()
 
     def _run(self, *arguments: str | Path, capture: bool = False) -> str:
         # Buildah keeps a cache in /var/lib/containers whatever its options say, and leaves its storage mounted.

@@ -116,6 +116,9 @@ class Node:
         self._namespaces.run(f"ctr --namespace=k8s.io images import /tmp/{archive.name}")
         archive.unlink()
 
+    def tag_image(self, name: str, alias: str) -> None:
+        self._namespaces.run(f"ctr --namespace=k8s.io images tag {name} {alias}")
+
     def _kubectl(self, *arguments: str, stdin: str = "") -> None:
         command = [self.enter, "kubectl", *arguments]
         subprocess.run(command, input=stdin, stdout=subprocess.DEVNULL, text=True, check=True)
