@@ -154,3 +154,18 @@ def test_a_recovered_survivor_moves_its_backups_to_the_configured_path(fleet: Pe
     assert fleet.eventually(1, ROWS) == [(1,), (2,), (3,)]
     wait_for_upload(fleet)
     assert f"the backup in s3://{BUCKET}/three is ok" in fleet[3].run("backup", "verify")
+
+
+def test_the_configuration_may_name_the_bucket_to_which_the_backups_have_moved(fleet: PeerFleet) -> None:
+    fleet.empty(1, 2, 3)
+    without_bucket, _, _ = fleet.config.read_text().partition("[chunk_store]")
+    fleet.config.write_text(without_bucket)
+    fleet.begin(1, 2, 3)
+    fleet.wait_ready(1, 2, 3)
+    fleet[1].run("bucket", "move", f"s3://{BUCKET}/moved", "--endpoint", STORE, "--allow-http")
+    bucket = f'[chunk_store]\nurl = "s3://{BUCKET}/moved"\nendpoint = "{STORE}"\nallow_http = true\n'
+    fleet.config.write_text(without_bucket + bucket)
+    for number, end in ((2, fleet.stop), (3, fleet.empty)):
+        end(number)
+        fleet.begin(number)
+        fleet.wait_ready(number)

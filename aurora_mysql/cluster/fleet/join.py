@@ -261,7 +261,7 @@ def build_join_response(
         "certificate": certificate,
         "roster": roster.to_json(),
         "cluster_id": state.cluster_id,
-        "medium": state.medium.to_json(),
+        "medium": (state.medium if state.medium.url else directory.load().medium).to_json(),  # it may have moved
         "root_key_id": state.root_key_id,
         "formats": state.formats.to_json(),
         "files": {str(path.relative_to(directory.root)): path.read_text() for path in paths},

@@ -38,6 +38,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig, InitialSettings, In
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
+from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.location import read_moved_backend
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -303,6 +304,8 @@ class DataDir:
             raise ConfigError(
                 f"{self.root} belongs to cluster {state.name!r}, the configuration is for {config.name!r}"
             )
+        if config is not None and config.medium.url and not state.medium.url and self._stores_no_zone():
+            return state  # only the zones know of a move, and the instances follow them
         if config is not None and config.medium not in (ChunkBackend(), state.medium):
             raise ConfigError(
                 f"the chunks of {self.root} are in {state.medium.url or 'its volume'}; the configuration says"
@@ -311,6 +314,10 @@ class DataDir:
         if config is not None and config.medium.url:
             state.medium = config.medium  # its credentials may have changed
         return state
+
+    def _stores_no_zone(self) -> bool:
+        node_dir = NodeDirectory(self.root)
+        return node_dir.exists and node_dir.name not in node_dir.roster.kept_by
 
     def save(self, state: ClusterState) -> None:
         document = {"format_version": FORMAT_VERSION, **dataclasses.asdict(state), "medium": state.medium.to_dict()}

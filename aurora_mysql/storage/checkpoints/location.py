@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import overload
 
 from aurora_mysql.errors import StorageError
+from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.chunks.blob_store import BlobStore, write_quorum
 from aurora_mysql.storage.chunks.object_store import ObjectStore
@@ -116,7 +117,14 @@ def read_moved_backend(volume_dir: Path) -> ChunkBackend:
     Raises:
         OSError, ValueError, TypeError: the marker is unreadable.
     """
-    try:
-        return ChunkBackend.from_json((volume_dir / _LOCAL_MARKER).read_text())
-    except (FileNotFoundError, NotADirectoryError):
-        return ChunkBackend()
+    # Until one of this machine's processes has noticed the move, only its zones have the marker.
+    for path in (volume_dir / _LOCAL_MARKER, *(volume_dir / zone / _MARKER_KEY for zone in ZONES)):
+        try:
+            return ChunkBackend.from_json(path.read_text())
+        except (FileNotFoundError, NotADirectoryError):
+            continue
+        except (OSError, ValueError, TypeError) as error:
+            if path.parent == volume_dir:
+                raise
+            log.debug("%s is not read, as the cluster works without one zone: %r", path, error)
+    return ChunkBackend()
