@@ -69,17 +69,21 @@ def _disrupt(release: Release, rounds: int, replace_pods: Callable[[int], None])
 def _empty_pods(release: Release, *numbers: int) -> None:
     """Delete pods with their volumes, and wait until Kubernetes has made new ones."""
     release.kubectl("delete", "--wait=false", *(f"pvc/data-db-{number}" for number in numbers))
-    release.kubectl("delete", *(f"pod/db-{number}" for number in numbers))
-    for number in numbers:
-        _wait_for_container(release, number)
+    _replace_pods(release, *numbers)
 
 
-def _wait_for_container(release: Release, number: int) -> None:
-    def is_running() -> bool:
-        pod = release.list_pods().get(f"db-{number}")
-        return pod is not None and pod["status"]["phase"] == "Running"
+def _replace_pods(release: Release, *numbers: int) -> None:
+    """Delete pods, and wait until their successors run."""
+    names = [f"db-{number}" for number in numbers]
+    old = set(release.list_pod_ids().values())
+    # kubectl can mistake a successor for the deleted pod, and then waits forever.
+    release.kubectl("delete", "--wait=false", "pods", *names)
 
-    wait_for(is_running, STEP_S, f"the container of db-{number}", every_s=1)
+    def are_running() -> bool:
+        new = {name: pod for name, pod in release.list_pods().items() if pod["metadata"]["uid"] not in old}
+        return all(name in new and new[name]["status"]["phase"] == "Running" for name in names)
+
+    wait_for(are_running, STEP_S, f"the successors of {names}", every_s=1)
 
 
 def _assert_waits(release: Release, *numbers: int) -> None:
@@ -136,11 +140,10 @@ def check_recovery(release: Release) -> None:
     _assert_waits(release, 0, 2)
     assert "machine recover" in release.kubectl("logs", "db-0")
     release.change("maintenance=true", f"backup.url={url}/new")
-    release.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=db")
-    _wait_for_container(release, 1)
+    _replace_pods(release, 0, 1, 2)
     release.execute(1, "aurora-mysql", "machine", "recover", "--accept-data-loss")
     release.change("maintenance=false")
-    release.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=db")
+    _replace_pods(release, 0, 1, 2)
     release.wait_for_rollout()
     release.wait_for_health()
     load.check_rows(release)
