@@ -83,8 +83,10 @@ def test_bash_completion(typed: str, offered: str, capsys: pytest.CaptureFixture
 
 
 def test_every_file_of_conf_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
-    # The subdirectories are used from a checkout.
-    assert {*SAMPLES, "constraints.txt"} == {path.name for path in (ROOT / "conf").iterdir() if path.is_file()}
+    # The subdirectories and the site's settings are used from a checkout.
+    assert {*SAMPLES, "constraints.txt", "site.toml"} == {
+        path.name for path in (ROOT / "conf").iterdir() if path.is_file()
+    }
     for name in SAMPLES:
         assert cli.main(["sample", name]) == 0
         assert capsys.readouterr().out == (ROOT / "conf" / name).read_text()
