@@ -51,9 +51,18 @@ def format_files() -> dict[Path, str]:
     # The descriptions' links are relative to docs/, and the page is one folder below.
     reference = re.sub(r"\]\((?=\w+/)", "](../", "\n".join([_MARK, *_format_reference(descriptions)]))
     return {
+        _ROOT / "conf/helm/known-settings.yaml": _format_known_settings(),
         _ROOT / "conf" / "cluster.toml": "\n".join(_format_sample(descriptions)),
         page: introduction + reference,
     }
+
+
+def _format_known_settings() -> str:
+    sections = _group_by_section().items()
+    lines = (f"{section.name}: {json.dumps([one.key for one in settings])}\n" for section, settings in sections)
+    return "# The keys that the value `settings` accepts. scripts/generate-settings writes this file.\n" + "".join(
+        lines
+    )
 
 
 def read_descriptions() -> dict[str, str]:

@@ -79,6 +79,11 @@ def list_secret_files(objects: Objects) -> set[str]:
     return {f"{mounts[volume['name']]}/{item['path']}" for volume in secrets for item in volume["secret"]["items"]}
 
 
+def find_config(objects: Objects) -> dict[str, Any]:
+    [name] = (volume["configMap"]["name"] for volume in find_pod(objects)["spec"]["volumes"] if "configMap" in volume)
+    return objects[f"ConfigMap/{name}"]
+
+
 def load_settings(objects: Objects, directory: Path) -> ClusterConfig:
     """Load the pods' configuration, with the files of their Secrets below `directory`."""
     for name in list_secret_files(objects):
@@ -86,7 +91,7 @@ def load_settings(objects: Objects, directory: Path) -> ClusterConfig:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.touch()
     path = directory / "cluster.toml"
-    path.write_text(objects["ConfigMap/db-config"]["data"]["cluster.toml"].replace("/etc/", f"{directory}/etc/"))
+    path.write_text(find_config(objects)["data"]["cluster.toml"].replace("/etc/", f"{directory}/etc/"))
     return load_config(path)
 
 
@@ -122,7 +127,7 @@ def test_pods_meet_the_restricted_security_standard(objects: Objects) -> None:
 
 
 def test_every_file_of_the_settings_is_mounted(objects: Objects, tmp_path: Path) -> None:
-    lines = objects["ConfigMap/db-config"]["data"]["cluster.toml"].splitlines()
+    lines = find_config(objects)["data"]["cluster.toml"].splitlines()
     assert {line[line.index("/etc/") : -1] for line in lines if "/etc/" in line} == list_secret_files(objects)
     data_mount = {"name": "data", "mountPath": str(load_settings(objects, tmp_path).data_dir.parent)}
     assert data_mount in find_pod(objects)["spec"]["containers"][0]["volumeMounts"]
@@ -156,6 +161,12 @@ def test_every_pod_is_a_peer_under_the_address_that_it_starts_with(objects: Obje
 def test_settings_restart_the_pods_but_the_number_of_readers_does_not(defaults: Objects) -> None:
     assert find_pod(render({"readers": 5})) == find_pod(defaults)
     assert find_pod(render({"settings": {"sessions": {"max_connections": 5}}})) != find_pod(defaults)
+
+
+def test_new_settings_leave_those_of_running_pods_alone(defaults: Objects) -> None:
+    before = find_config(defaults)["metadata"]
+    assert find_config(render({"settings": {"sessions": {"max_connections": 5}}}))["metadata"]["name"] != before["name"]
+    assert before["annotations"]["helm.sh/resource-policy"] == "keep"
 
 
 def test_settings_keep_their_text_and_type(tmp_path: Path) -> None:
@@ -223,6 +234,9 @@ def test_alert_rules_arrive_unchanged() -> None:
         ({"backup": {"url": "backups/shop"}}, "url"),
         ({"settings": {"max_connections": 5}}, "max_connections"),
         ({"settings": {"endpoints": {"port": 1}}}, "settings.endpoints.port is set by the chart"),
+        ({"settings": {"sessions": {"max_conections": 1}}}, "is not a setting. That section has: max_connections"),
+        ({"settings": {"session": {"max_connections": 1}}}, "settings.session is not a section"),
+        ({"backup": {"endpoint": "http://s3"}}, "backup.allowHttp"),
         ({"resources": {"limits": {"memory": "1Gi"}}}, "needs at least 2G"),
         ({"restore": {"from": "s3://b/old"}}, "restore.from needs backup.url"),
         ({"restore": {"from": "s3://b/old"}, "backup": {"url": "s3://b/old/"}}, "restore.from needs backup.url"),

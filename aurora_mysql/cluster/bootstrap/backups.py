@@ -20,7 +20,7 @@ from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.durable_files import sync_directory
 
 
-def describe_used_bucket(bucket: ChunkBackend, own_id: str) -> str:
+def describe_used_bucket(bucket: ChunkBackend, own_id: str, *, is_restoring: bool) -> str:
     """Return why a new cluster with the id `own_id` can't use the bucket, or an empty string if it can."""
     try:
         owner = bucket.open_bucket().read_owner() if bucket.url else None
@@ -28,6 +28,8 @@ def describe_used_bucket(bucket: ChunkBackend, own_id: str) -> str:
         return f"{bucket.url} may have a cluster, but can't be read: {error}"
     if owner in (None, own_id):
         return ""
+    if is_restoring:
+        return f"{bucket.url} has the backups of cluster {owner}: the restored cluster needs an empty path for its own"
     return (
         f"all peers are empty, but {bucket.url} has the backups of cluster {owner}. To restore that cluster, set"
         f' [chunk_store] restore_from = "{bucket.url}", and url to a new path. For an empty cluster, only change url'

@@ -152,8 +152,10 @@ class PeerBootstrap:
     async def _describe_obstacle(self, *, may_create: bool) -> str:
         if not may_create:
             return "all other peers are empty, but this machine was started to join an existing cluster"
+        own_id = self._attempt.read_cluster_id()
+        is_restoring = bool(self._config.restore_from)
         return await asyncio.to_thread(
-            backups.describe_used_bucket, self._config.medium, self._attempt.read_cluster_id()
+            backups.describe_used_bucket, self._config.medium, own_id, is_restoring=is_restoring
         )
 
     async def _try_join(self, client: PeerClient, step: Join, own: NodeOptions) -> str:

@@ -86,11 +86,21 @@ chunk_store:
 {{- if and .Values.restore.from (has (trimSuffix "/" .Values.backup.url) (list "" (trimSuffix "/" .Values.restore.from))) -}}
 {{- fail "restore.from needs backup.url: another, empty path for the new cluster's own backup." -}}
 {{- end -}}
+{{- if and (hasPrefix "http://" .Values.backup.endpoint) (not .Values.backup.allowHttp) -}}
+{{- fail "backup.endpoint has no TLS. Use https://, or set backup.allowHttp=true." -}}
+{{- end -}}
 {{- $fixed := include "aurora-mysql.fixedSettings" . | fromYaml -}}
 {{- $all := include "aurora-mysql.defaultSettings" . | fromYaml | mergeOverwrite (deepCopy $fixed) -}}
+{{- $known := .Files.Get "known-settings.yaml" | fromYaml -}}
 {{- range $section, $settings := .Values.settings -}}
+{{- if not (hasKey $known $section) -}}
+{{- fail (printf "settings.%s is not a section. The sections are: %s." $section (keys $known | sortAlpha | join ", ")) -}}
+{{- end -}}
 {{- $merged := get $all $section | default dict -}}
 {{- range $key, $value := $settings -}}
+{{- if not (has $key (get $known $section)) -}}
+{{- fail (printf "settings.%s.%s is not a setting. That section has: %s." $section $key (get $known $section | join ", ")) -}}
+{{- end -}}
 {{- if hasKey (get $fixed $section | default dict) $key -}}
 {{- fail (printf "settings.%s.%s is set by the chart. See values.yaml for the values that affect it." $section $key) -}}
 {{- end -}}
@@ -99,4 +109,9 @@ chunk_store:
 {{- $_ := set $all $section $merged -}}
 {{- end -}}
 {{- toJson $all -}}
+{{- end -}}
+
+{{/* Each set of settings has a ConfigMap of its own, so a change reaches a pod only when the rollout replaces that pod. */}}
+{{- define "aurora-mysql.configName" -}}
+{{ include "aurora-mysql.name" . }}-config-{{ include "aurora-mysql.settings" . | sha256sum | trunc 10 }}
 {{- end -}}

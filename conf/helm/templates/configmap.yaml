@@ -8,9 +8,12 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}-config
+  name: {{ include "aurora-mysql.configName" . }}
   labels:
     {{- include "aurora-mysql.labels" . | nindent 4 }}
+  annotations:
+    # The pods that a rollout has not reached still need the previous settings.
+    helm.sh/resource-policy: keep
 data:
   {{- /* JSON's strings, numbers and Booleans are valid TOML. */}}
   cluster.toml: |

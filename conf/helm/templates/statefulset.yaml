@@ -33,11 +33,10 @@ spec:
     metadata:
       labels:
         {{- merge (include "aurora-mysql.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
       annotations:
-        checksum/settings: {{ include "aurora-mysql.settings" . | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- end }}
     spec:
       automountServiceAccountToken: false
       # Their variables could be mistaken for the database's own, which start with AURORA_MYSQL_.
@@ -140,7 +139,7 @@ spec:
             {{- end }}
       volumes:
         - name: config
-          configMap: {name: {{ $name }}-config}
+          configMap: {name: {{ include "aurora-mysql.configName" . }}}
         - name: tmp
           emptyDir: {}
         {{- range $volume, $secret := $secrets }}

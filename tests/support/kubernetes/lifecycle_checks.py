@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.support.cluster import wait_for
@@ -28,6 +30,30 @@ def check_upgrade(release: Release) -> None:
     release.wait_for_health()
     load.check_rows(release)
     load.check_pauses()
+
+
+def check_wrong_setting(release: Release) -> None:
+    """A value that only the product can refuse stops the rollout at one pod, and the others keep their settings."""
+    release.install()
+    release.change("settings.sessions.max_connections=0")
+    wait_for(lambda: "max_connections is 0" in _describe_last_pod(release), STEP_S, "the last pod to fail", every_s=2)
+    # A restarted container reads the configuration again, and so does every command.
+    release.execute(0, "sh", "-c", "kill 1")
+    wait_for(lambda: _has_restarted(release), STEP_S, "the first pod's container to restart", every_s=2)
+    release.execute(0, "aurora-mysql", "client", "-e", "CREATE DATABASE written")
+    release.change("settings.sessions.max_connections=500")
+    release.kubectl("delete", f"pod/{release.name}-2", "--wait=false")
+    release.wait_for_rollout()
+    assert release.open_client().query("SELECT @@max_connections") == ((500,),)
+
+
+def _describe_last_pod(release: Release) -> str:
+    return json.dumps(release.list_pods().get(f"{release.name}-2", {}).get("status", {}))
+
+
+def _has_restarted(release: Release) -> bool:
+    [container] = release.list_pods()[f"{release.name}-0"]["status"]["containerStatuses"]
+    return container["restartCount"] > 0 and container["ready"]
 
 
 def check_readers(release: Release) -> None:
