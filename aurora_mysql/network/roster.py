@@ -144,10 +144,14 @@ class Roster:
         return next((machine for machine in home if machine.zone == zone), home[0])
 
     @property
+    def has_pending_move(self) -> bool:
+        """True if a zone is not yet on the machine that should own it."""
+        return any(self.zone_owner(zone) != self.preferred_owner(zone) for zone in ZONES)
+
+    @property
     def is_settled(self) -> bool:
         """True if no zone needs to move and no machine is leaving."""
-        is_kept = all(self.zone_owner(zone) == self.preferred_owner(zone) for zone in ZONES)
-        return is_kept and not any(machine.leaving for machine in self.machines)
+        return not self.has_pending_move and not any(machine.leaving for machine in self.machines)
 
     def zone_owners(self) -> list[Machine]:
         return list(dict.fromkeys(map(self.zone_owner, ZONES)))

@@ -75,7 +75,6 @@ class PeerBootstrap:
             AuroraError: the machine can't take part, or a restore has failed.
             StoppedError: `stop` was set.
         """
-        read_secret(self._config.secret_file)
         self._attempt.undo()
         has_data = self._directory.exists()
         is_member = has_data and self._node_dir.exists
@@ -89,6 +88,7 @@ class PeerBootstrap:
                 async with WaitingServer(self._config, self._peers, self._node_dir.own_machine.address, "founding"):
                     await self._adopt_bucket()
             return None
+        read_secret(self._config.secret_file)  # a member needs no secret, so only now is a bad one an error
         if is_member:
             old = self._node_dir.own_machine
             own = NodeOptions(old.address, old.name, old.zone, old.region)

@@ -113,9 +113,9 @@ async def start(
     """Run the cluster until `stop` is set. Print one line per endpoint, then ``ready``.
 
     With `token`, a new data directory joins that token's cluster. With an address in `own`, this machine becomes the
-    first of a multi-machine cluster. With `[machines] peers`, the machine first waits for those.
-    With `must_exist`, no new cluster is created. `start_options` are saved for
-    `restart`. With `keep_instances`, none is added or removed. Progress goes to standard error.
+    first of a multi-machine cluster. With `[machines] peers`, the machine first waits for the other peers. With
+    `must_exist`, no new cluster is created. `start_options` are saved for `restart`. With `keep_instances`, no
+    instance is added or removed. Progress goes to standard error.
 
     Raises:
         ConfigError, StorageError: the cluster can't be started; nothing was changed.

@@ -1,6 +1,6 @@
 """Decide whether a machine that has started counts towards the quorum, so that the next one may stop. No I/O.
 
-A machine that the writer can't reach doesn't count, and so is no reason for the others to be unready.
+The checks skip machines that the writer can't reach, so one machine that is down doesn't keep the others unready.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def describe_unready(view: ElectionView, writer: str, etcd: EtcdHealth | None, *
             return f"{name} and this machine don't reach each other"
     if view.own in owners and holder.writer_reaches is not None and view.own not in holder.writer_reaches:
         return "the writer doesn't reach this machine's copies"
-    if live == needed and (_has_pending_move(roster) or holder.placed != roster.moves):
+    if live == needed and (roster.has_pending_move or holder.placed != roster.moves):
         return "data is moving between the machines"
     if etcd is None or etcd.error or etcd.members.get(view.own, OK) != OK:
         return "etcd is not healthy"
@@ -47,10 +47,6 @@ def has_current_copies(roster: Roster, own: str, copies: Sequence[CopyDocument])
     zones = sum(roster.zone_owner(zone).name == own for zone in ZONES)
     current = sum(copy.get("machine") == own and copy["state"] in ("ok", "slow") for copy in copies)
     return current >= _COPIES_PER_ZONE * zones
-
-
-def _has_pending_move(roster: Roster) -> bool:
-    return any(roster.zone_owner(zone) != roster.preferred_owner(zone) for zone in ZONES)
 
 
 def _reaches(report: Report, name: str) -> bool:

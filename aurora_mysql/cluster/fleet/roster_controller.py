@@ -13,6 +13,7 @@ from aurora_mysql.cluster.fleet import join as joining
 from aurora_mysql.cluster.fleet.election import ElectionView
 from aurora_mysql.cluster.fleet.etcd_health import OK, RebuildSchedule, should_rebuild_without_writer
 from aurora_mysql.cluster.fleet.fleet_rpc import JoinRequest, JoinResponse
+from aurora_mysql.cluster.fleet.problem_log import ProblemLog
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
@@ -20,6 +21,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.supervisor_rpc import Invitation
 from aurora_mysql.cluster.state.config import MAX_READERS
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.errors import AuroraError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.network.roster import ZONES, Roster
 
@@ -71,6 +73,7 @@ class RosterController:
         #: When this machine, as the writer's, first found each lost machine lost, by its certificate.
         self._lost_since_s: dict[str, float] = {}
         self._lost_term = 0
+        self._problems = ProblemLog(log)
 
     def is_placed(self) -> bool:
         """Return whether the local writer reports that all data is on the machines that the roster assigns it to."""
@@ -80,7 +83,10 @@ class RosterController:
     def advance(self) -> None:
         """Advance pending moves by one step. Called on every tick on the writer's machine."""
         if timeout_s := self._group.config.remove_lost_after_s:
-            self._remove_expired(timeout_s)
+            try:
+                self._remove_expired(timeout_s)
+            except (AuroraError, OSError) as error:  # a full disk or one unreadable roster must not end the supervisor
+                self._problems.report("expiry", logging.WARNING, "a lost machine can't be removed: %s", error)
         if self._node_dir.roster.is_settled:
             return
         view = self._fleet.view()

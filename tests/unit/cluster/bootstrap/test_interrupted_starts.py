@@ -158,3 +158,12 @@ def test_an_expired_machine_does_not_bring_its_files_into_a_promoted_region(conf
     with pytest.raises(ConfigError, match="use an empty data directory"):
         asyncio.run(join_second_peer(config, founder, generation=1))
     assert node_dir.roster.version[0] == 0 and not node_dir.has_expired
+
+
+def test_a_member_starts_although_its_secret_has_become_unusable(config, founder) -> None:
+    Path(config.secret_file).write_text("short")
+    before = founder.load().cluster_id
+    asyncio.run(join_second_peer(replace(config, data_dir=founder.root), founder))
+    assert founder.load().cluster_id == before
+    with pytest.raises(ConfigError, match="fewer than 32"):
+        asyncio.run(join_second_peer(replace(config, data_dir=founder.root.with_name("empty")), founder))

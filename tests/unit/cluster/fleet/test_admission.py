@@ -6,11 +6,15 @@ import os
 import sys
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from aurora_mysql.cluster.fleet import token_source
+from aurora_mysql.cluster.fleet import api_clusters, token_source
 from aurora_mysql.cluster.fleet.admission import admit, check_zone_has_machine, find_expired, revoke
+from aurora_mysql.cluster.fleet.election import ElectionView
+from aurora_mysql.cluster.fleet.reports import LeaderTerm, Report
+from aurora_mysql.cluster.fleet.roster_controller import RosterController
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import ZONES, Machine, Roster
@@ -95,3 +99,16 @@ def test_a_machine_for_readers_does_not_join_before_the_one_that_stores_its_zone
     check_zone_has_machine(two, B.zone)
     with pytest.raises(ConfigError, match="stores az-c must join first"):
         check_zone_has_machine(two, C.zone)
+
+
+@pytest.mark.parametrize("error", [ConfigError("roster.json can't be read"), OSError(28, "No space left on device")])
+def test_a_failed_removal_of_a_lost_machine_does_not_end_the_supervisor(error, monkeypatch, caplog) -> None:
+    roster = THREE.with_machine(replace(A, name="d", address="d.test", certificate="d"))
+    view = ElectionView("a", roster, dict.fromkeys("abc", Report(roster.version)), {}, LeaderTerm(), 0.0)
+    fleet = Mock(view=lambda: view, node_dir=Mock(roster=roster))
+    monkeypatch.setattr(api_clusters, "list_stored_on", Mock(side_effect=error))
+    controller = RosterController(Mock(config=Mock(remove_lost_after_s=1e-9)), fleet)
+    for _ in range(3):
+        controller.advance()
+    assert caplog.text.count("a lost machine can't be removed") == 1
+    fleet.node_dir.save.assert_not_called()
