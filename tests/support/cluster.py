@@ -21,6 +21,8 @@ import pymysql
 
 from aurora_mysql.cluster.process.methods import Request
 from aurora_mysql.cluster.process.rpc import ControlClient
+from aurora_mysql.cluster.state.data_dir import process_start_time
+from aurora_mysql.cluster.state.instance_list import try_lock_port
 
 PASSWORD = "pw"
 ROOT = Path(__file__).parents[2]
@@ -179,13 +181,20 @@ class Cluster:
         if self._process is not None and self._process.poll() is None:
             self._process.kill()
             self._process.wait(10)
-        wait_for(gone, 10, "processes to end")
+        self._reserve_ports()
+        wait_for(gone, 30, "processes to end")
+
+    def _reserve_ports(self) -> None:
+        """Take over the ended supervisor's reservations, so that other tests leave the ports for the next start."""
+        for _, port in self.endpoints.values():
+            try_lock_port(port)
 
     def stop(self) -> int:
         """Send SIGTERM to the supervisor and return its exit code."""
         assert self._process is not None
         self._process.terminate()
         code = self._process.wait(60)
+        self._reserve_ports()
         return code
 
     def close(self) -> None:
@@ -216,7 +225,7 @@ class Cluster:
         def ready() -> bool:
             instances = self.status()["instances"]
             # The supervisor may not have noticed yet that an instance has been killed.
-            are_available = all(i["state"] == "available" and _is_running(i["pid"]) for i in instances)
+            are_available = all(i["state"] == "available" and _has_main_thread(i["pid"]) for i in instances)
             # The writer serves the reader endpoint until the supervisor has assigned it to the restarted readers.
             expected = {"writer": ["cluster"] if len(instances) > 1 else ["cluster", "reader"], "reader": ["reader"]}
             are_assigned = all(i["listens_on"] == expected[i["role"]] for i in instances if "listens_on" in i)
@@ -289,12 +298,12 @@ def running_pids(data_dir: Path) -> dict[str, int]:
             document = json.loads(path.read_text())
         except (OSError, ValueError):
             continue
-        if "pid" in document and _is_running(document["pid"]):
+        if "pid" in document and process_start_time(document["pid"]) is not None:
             pids[path.stem] = int(document["pid"])
     return pids
 
 
-def _is_running(pid: int) -> bool:
+def _has_main_thread(pid: int) -> bool:
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
     except OSError:

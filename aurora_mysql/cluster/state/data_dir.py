@@ -423,7 +423,10 @@ def process_start_time(pid: int) -> int | None:
     except OSError:
         return None
     fields = text.rpartition(")")[2].split()
-    return None if fields[0] in "ZX" else int(fields[19])
+    # The main thread is a zombie while a killed process's other threads wait for the disk. Until the last thread has
+    # ended, the process keeps its ports and its locks.
+    has_other_threads = int(fields[17]) > 1
+    return None if fields[0] in "ZX" and not has_other_threads else int(fields[19])
 
 
 def _read_port(path: Path) -> int:

@@ -49,13 +49,13 @@ def free_port(host: str) -> int:
                     continue
                 raise ConfigError(f"cannot listen on {host}: {error.strerror}") from None
             port: int = sock.getsockname()[1]
-            if _try_lock_port(port) or not candidate:
+            if try_lock_port(port) or not candidate:
                 _reserved_ports.add(port)
                 return port
     raise AssertionError("binding port 0 must succeed or raise")
 
 
-def _try_lock_port(port: int) -> bool:
+def try_lock_port(port: int) -> bool:
     """Reserve `port` among the clusters on this machine, or return False if another process has reserved it.
 
     A port is unbound while its instance starts or restarts. The lock is an abstract Unix socket, which belongs to the
