@@ -132,7 +132,8 @@ def test_the_command_line_and_the_api_show_one_list_of_snapshots(site, objects):
     wait_for(lambda: path in console.request("/console/clusters/shop/backups").text, 30, "the console to name it")
     for name in ("By_Hand", "both"):
         assert run_cli(site, "snapshot", "create", name).returncode == 0
-    assert list_snapshots(site).keys() == {"by_hand", "both"}
+    # A request waits only briefly for the comparison with the store, and then answers with what the API knows.
+    wait_for(lambda: list_snapshots(site).keys() == {"by_hand", "both"}, 20, "the API to list both", every_s=0.2)
     rds.create_db_cluster_snapshot(**SHOP, DBClusterSnapshotIdentifier="both")
     rds.delete_db_cluster_snapshot(DBClusterSnapshotIdentifier="shop.both")
     rds.modify_db_cluster(**SHOP, PreferredBackupWindow=f"{now:%H:%M}-{now + timedelta(hours=1):%H:%M}")
