@@ -92,8 +92,11 @@ class RosterController:
         view = self._fleet.view()
         if self._is_replicated(view):
             following = next_roster(view, is_placed=self.is_placed(), writer=view.own)
-            if following is not None:
-                self._publish(following)
+            try:
+                if following is not None:
+                    self._publish(following)
+            except OSError as error:  # the next tick tries again
+                self._problems.report("move", logging.WARNING, "a zone's move can't continue: %s", error)
 
     def _remove_expired(self, timeout_s: float) -> None:
         view = self._fleet.view()

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from aurora_mysql.cluster.fleet import api_clusters, token_source
+from aurora_mysql.cluster.fleet import api_clusters, roster_controller, token_source
 from aurora_mysql.cluster.fleet.admission import admit, check_zone_has_machine, find_expired, revoke
 from aurora_mysql.cluster.fleet.election import ElectionView
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, Report
@@ -112,3 +112,17 @@ def test_a_failed_removal_of_a_lost_machine_does_not_end_the_supervisor(error, m
         controller.advance()
     assert caplog.text.count("a lost machine can't be removed") == 1
     fleet.node_dir.save.assert_not_called()
+
+
+def test_a_full_disk_only_delays_the_move_of_a_zone(monkeypatch, caplog) -> None:
+    view = ElectionView("a", THREE, dict.fromkeys("abc", Report(THREE.version)), {}, LeaderTerm(), 0.0)
+    save = Mock(side_effect=[OSError(28, "No space left on device"), None])
+    fleet = Mock(view=lambda: view, node_dir=Mock(roster=Mock(is_settled=False), save=save), claim=Mock(term=1))
+    monkeypatch.setattr(roster_controller, "next_roster", Mock(return_value=THREE))
+    monkeypatch.setattr(RosterController, "is_placed", Mock(return_value=True))
+    controller = RosterController(Mock(config=Mock(remove_lost_after_s=0)), fleet)
+    controller.advance()
+    assert "a zone's move can't continue" in caplog.text
+    fleet.feed.publish_soon.assert_not_called()
+    controller.advance()
+    fleet.feed.publish_soon.assert_called_once()
