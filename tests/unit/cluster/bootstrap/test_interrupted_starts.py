@@ -16,7 +16,7 @@ import pytest
 from aurora_mysql.cluster.bootstrap import peer
 from aurora_mysql.cluster.bootstrap.server import WaitingServer
 from aurora_mysql.cluster.bootstrap.unfinished import UnfinishedAttempt
-from aurora_mysql.cluster.commands import start
+from aurora_mysql.cluster.commands import start, start_preparation
 from aurora_mysql.cluster.fleet import join
 from aurora_mysql.cluster.fleet.join import NodeOptions
 from aurora_mysql.cluster.fleet.token_source import TokenSource
@@ -40,7 +40,7 @@ class Crash(BaseException):
 @pytest.fixture
 def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ClusterConfig]:
     monkeypatch.setattr(peer, "_ROUND_INTERVAL_S", 0.001)
-    monkeypatch.setattr(start, "_start_logging", lambda *_: None)
+    monkeypatch.setattr(start_preparation, "_start_logging", lambda *_: None)
     (tmp_path / "secret").write_text("s" * 32)
     with object_store() as store:
         settings = {"peers": ",".join(PEERS), "secret_file": str(tmp_path / "secret"), "etcd": "http://127.0.0.1:1"}
@@ -57,7 +57,9 @@ async def prepare_first_peer(config: ClusterConfig) -> None:
             await stack.enter_async_context(WaitingServer(replace(config, host=address), PEERS, address, "empty"))
         meeting = start._meet_peers(config, NodeOptions(PEERS[0]), TokenSource(), asyncio.Event(), may_create=True)
         async with meeting as (own, cluster_id):
-            await start._prepare(config, None, start.create_volume, print, own, TokenSource(), cluster_id=cluster_id)
+            await start.prepare_directory(
+                config, None, start.create_volume, print, own, TokenSource(), cluster_id=cluster_id
+            )
 
 
 def has_crashed(crash_at: int, work: Coroutine) -> bool:
