@@ -85,6 +85,7 @@ class RosterController:
         if timeout_s := self._group.config.remove_lost_after_s:
             try:
                 self._remove_expired(timeout_s)
+                self._problems.clear("expiry")
             except (AuroraError, OSError) as error:  # a full disk or one unreadable roster must not end the supervisor
                 self._problems.report("expiry", logging.WARNING, "a lost machine can't be removed: %s", error)
         if self._node_dir.roster.is_settled:
@@ -95,6 +96,7 @@ class RosterController:
             try:
                 if following is not None:
                     self._publish(following)
+                    self._problems.clear("move")
             except OSError as error:  # the next tick tries again
                 self._problems.report("move", logging.WARNING, "a zone's move can't continue: %s", error)
 

@@ -116,7 +116,7 @@ def test_a_failed_removal_of_a_lost_machine_does_not_end_the_supervisor(error, m
 
 def test_a_full_disk_only_delays_the_move_of_a_zone(monkeypatch, caplog) -> None:
     view = ElectionView("a", THREE, dict.fromkeys("abc", Report(THREE.version)), {}, LeaderTerm(), 0.0)
-    save = Mock(side_effect=[OSError(28, "No space left on device"), None])
+    save = Mock(side_effect=[OSError(28, "No space left on device"), None] * 2)
     fleet = Mock(view=lambda: view, node_dir=Mock(roster=Mock(is_settled=False), save=save), claim=Mock(term=1))
     monkeypatch.setattr(roster_controller, "next_roster", Mock(return_value=THREE))
     monkeypatch.setattr(RosterController, "is_placed", Mock(return_value=True))
@@ -126,3 +126,5 @@ def test_a_full_disk_only_delays_the_move_of_a_zone(monkeypatch, caplog) -> None
     fleet.feed.publish_soon.assert_not_called()
     controller.advance()
     fleet.feed.publish_soon.assert_called_once()
+    controller.advance()
+    assert caplog.text.count("a zone's move can't continue") == 2
