@@ -49,8 +49,9 @@ def read_results(directory: Path) -> dict[str, Result]:
 
 
 def _join_values(results: Sequence[Result], key: str) -> str:
-    """Return a field of the results. If a repeated part differs from the others, the text has both values."""
-    return " and ".join(dict.fromkeys(result[key] for result in results))
+    """Return a field of the results. If a repeated part differs from the others, the text has all values."""
+    *others, last = dict.fromkeys(result[key] for result in results)
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def _warn_if_quick(results: Sequence[Result]) -> str:
@@ -71,7 +72,7 @@ def _find_weakest(sections: Mapping[str, Section]) -> tuple[str, Comparison]:
     comparisons = [(part, one) for part, section in sections.items() for one in section.comparisons]
     part, weakest = min(comparisons, key=lambda found: found[1].ratio)
     name = weakest.workload if weakest.workload[1].isupper() else weakest.workload[0].lower() + weakest.workload[1:]
-    return part, weakest._replace(workload=f"The weakest of {len(comparisons)} results: {name}")
+    return part, weakest._replace(workload=f"The weakest of all benchmarks: {name}")
 
 
 def list_headlines(sections: Mapping[str, Section]) -> list[tuple[str, Comparison]]:
@@ -91,17 +92,18 @@ def _format_headlines(sections: Mapping[str, Section], page: str) -> str:
         ]
         for part, one in list_headlines(sections)
     ]
-    return format_table(["Workload", "Compared by", "Median ratio", "Range", "Rounds"], rows, text_columns=2)
+    return format_table(["Workload", "Compared by", "Times as fast", "Range", "Rounds"], rows, text_columns=2)
 
 
 def _render_readme_block(sections: Mapping[str, Section], results: Mapping[str, Result]) -> str:
     shown = [results[part] for part in sections]
     text = f"The cluster, {_join_values(shown, 'peer')} and the clients shared {_join_values(shown, 'machine')}."
-    if "failover" in results:
-        times_s = results["failover"]["figures"]["killed_s"]
+    if "machine-failover" in results:
+        times_s = results["machine-failover"]["figures"]["machine paused"]
         text += (
-            f"\nAfter the writer is killed, clients [commit again]({_BENCHMARKS}#failover) in "
-            f"{format_number(median(times_s), 2)} s (the median of {len(times_s)} kills, {format_range(times_s)} s)."
+            f"\nIf the writer's machine hangs, a cluster of three with small tables"
+            f" [commits again]({_BENCHMARKS}#failover) after"
+            f" {format_number(median(times_s), 2)} s ({format_range(times_s)} s in {len(times_s)} rounds)."
         )
     return f"{_format_headlines(sections, _BENCHMARKS)}\n\n{text}{_warn_if_quick(shown)}"
 

@@ -40,6 +40,9 @@ _FAULTS = {
     "killed_s": "The writer is killed (`kill -9`)",
     "stopped_s": "The writer hangs (SIGSTOP)",
     "restarted_s": "All processes are killed, and the cluster is started again",
+    "writer killed": "Three machines: the writer is killed",
+    "writer paused": "Three machines: the writer hangs",
+    "machine paused": "Three machines: the writer's whole machine hangs",
 }
 _BULK_TESTS = {
     "load": "LOAD DATA",
@@ -57,6 +60,7 @@ LAYOUTS = {
     "remote": "Three machines, from another machine",
     "readers": "One machine with two readers",
 }
+_FEATURES = {"cluster": "None", "two-readers": "Two readers", "encrypted": "Encryption", "binlog": "Binary log"}
 _IDLE_SHAPES = {"one": "One machine with two readers", "three": "Three machines together", "mysql": "MySQL"}
 _RATE_AND_COST_HEADINGS = ("Per second", "MySQL", "Ratio", "CPU µs per statement", "MySQL", "Ratio")
 
@@ -76,6 +80,11 @@ def _capitalize(text: str) -> str:
 
 def _name_clients(count: int) -> str:
     return "1 client" if count == 1 else f"{count} clients"
+
+
+def _choose_weakest(comparisons: Sequence[Comparison]) -> list[Comparison]:
+    """Return the lowest ratio, if there is any. A headline shows the number of clients that suits the cluster least."""
+    return sorted(comparisons, key=lambda one: one.ratio)[:1]
 
 
 def _format_rates(ours: Sequence[float], theirs: Sequence[float]) -> list[str]:
@@ -196,9 +205,19 @@ def _render_sysbench(figures: Any) -> Section:
         )
         for run in figures
     }
-    headlines = [one for case, one in comparisons.items() if case == ("oltp_read_write", 32)]
+    headlines = _choose_weakest([one for (script, _), one in comparisons.items() if script == "oltp_read_write"])
     table = format_table(["Workload", "Clients", *_RATE_AND_COST_HEADINGS], rows)
     return Section(table, list(comparisons.values()), list(comparisons.values()), headlines)
+
+
+def _render_features(figures: Any) -> Section:
+    rows = []
+    comparisons = []
+    for run in figures:
+        name = f"{_FEATURES[run['variant']]}: `{run['script']}`"
+        rows.append([name, str(run["threads"]), *_format_rates_and_costs(run)])
+        comparisons.append(Comparison(name, RATE, divide_rounds(run["us"], run["peer"])))
+    return Section(format_table(["Feature and workload", "Clients", *_RATE_AND_COST_HEADINGS], rows), comparisons)
 
 
 def _render_planning(figures: Any) -> Section:
@@ -235,8 +254,7 @@ def _render_machines(figures: Any) -> Section:
         if run["layout"] == "remote":
             remote.append(comparisons[-1]._replace(workload=f"sysbench `{run['script']}` on three machines, {clients}"))
     headings = ["Workload", "Clients", *_RATE_AND_COST_HEADINGS, "Ratio of the writers' CPU", "Lag p99, ms"]
-    weakest = sorted(remote, key=lambda one: one.ratio)[:1]
-    return Section(format_table(headings, rows), comparisons, remote, weakest)
+    return Section(format_table(headings, rows), comparisons, remote, _choose_weakest(remote))
 
 
 def _render_lag(figures: Any) -> Section:
@@ -307,7 +325,7 @@ def _render_schema(figures: Any) -> Section:
 
 def _render_failover(figures: Any) -> Section:
     rows = [
-        [fault, str(len(figures[key])), format_rounds(figures[key])] for key, fault in _FAULTS.items() if figures[key]
+        [_FAULTS[fault], str(len(times_s)), format_rounds(times_s)] for fault, times_s in figures.items() if times_s
     ]
     return Section(format_table(["Fault", "Rounds", "Seconds"], rows))
 
@@ -331,8 +349,8 @@ def _render_sizing(figures: Any) -> Section:
         return [format_number(median(values)), format_number(max(values))]
 
     rows = [
-        ["Latency, 95th percentile, ms", *list_cells("p95 ms")],
-        ["The same in an interval's worst second", *list_cells("worst ms")],
+        ["Latency in an interval's median second, ms", *list_cells("p95 ms")],
+        ["Latency in an interval's worst second, ms", *list_cells("worst ms")],
         ["Busy CPUs, including the clients and the bucket", *list_cells("machine CPU %", 0.01)],
         ["Peak memory of the writer, MiB", *list_cells("writer peak")],
         ["Peak memory of the reader, MiB", *list_cells("reader peak")],
@@ -368,6 +386,7 @@ PARTS: dict[str, tuple[Callable[[Any], Section], str]] = {
     "realistic": (_render_realistic, "skewed-data"),
     "growth": (_render_growth, "growth-with-random-keys"),
     "sysbench": (_render_sysbench, "sysbench"),
+    "features": (_render_features, "optional-features"),
     "planning": (_render_planning, "commits-beside-planning"),
     "machines": (_render_machines, "commits-with-replicas"),
     "lag": (_render_lag, "replica-lag"),
@@ -376,6 +395,7 @@ PARTS: dict[str, tuple[Callable[[Any], Section], str]] = {
     "tpch": (_render_tpch, "tpc-h"),
     "schema": (_render_schema, "small-schema-changes"),
     "failover": (_render_failover, "failover"),
+    "machine-failover": (_render_failover, "failover"),
     "bulk": (_render_bulk, "large-transactions"),
     "sizing": (_render_sizing, "resources-under-load"),
     "processes": (_render_processes, "idle-resources"),

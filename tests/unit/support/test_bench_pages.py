@@ -77,6 +77,8 @@ def make_results() -> dict[str, Result]:
         "realistic": {"rows": 5000, "patterns": patterns},
         "growth": {"memory_mib": 256, "sizes": sizes},
         "sysbench": [insert | {"threads": 1}, insert | {"script": "oltp_read_write", "threads": 32}],
+        "features": [insert | {"threads": 32, "variant": "binlog"}],
+        "machine-failover": {"machine paused": [1.5, 1.2, 2]},
         "planning": {"us": [planning | {"beside": 700}], "peer": [planning]},
         "machines": [
             replicated | {"layout": layout, "script": "oltp_insert", "threads": 1} for layout in ("readers", "remote")
@@ -103,7 +105,7 @@ def render(results: dict[str, Result]) -> Pages:
 @pytest.mark.parametrize(
     "line",
     [
-        "Measured on 2030-01-02 at commit abc, against MySQL 8, in 16 minutes.",
+        "Measured on 2030-01-02 at commit abc, against MySQL 8, in 18 minutes.",
         "run growth",
         "| WordPress | 2.0 (0.50 to 8.0) | 0.10 / 0.25 | 0.60 (0.60 to 0.60) | 0.10 / 0.25 |",
         "| Geometric mean | 4.0 (3.0 to 8.0) |  | 0.73 (0.73 to 0.73) |  |",
@@ -124,6 +126,8 @@ def render(results: dict[str, Result]) -> Pages:
         "| Geometric mean |  |  | 10 |",
         "| TRUNCATE | 5.00 | 4.00 | 0.80 |",
         "| The writer is killed (`kill -9`) | 3 | 0.40 (0.30 to 0.90) |",
+        "| Three machines: the writer's whole machine hangs | 3 | 1.5 (1.2 to 2.0) |",
+        "| Binary log: `oltp_insert` | 32 | 3,000 | 1,000 | 3.0 | 50.0 | 250 | 5.0 |",
         "| LOAD DATA | 1,000 | 100 | 300 | 3.0 |",
         "| Files of each instance, GB | 0.600 | 3.00 |",
         "| Instance | 150 MiB |",
@@ -146,7 +150,7 @@ def test_readme_has_the_median_and_the_range_of_each_headline() -> None:
         f"| [sysbench `oltp_insert` on three machines, 1 client]({page}#commits-with-replicas) | Throughput | 2.0"
         " | 2.0 to 8.0 | 3 |",
         f"| [TPC-H at scale factor 0.1, geometric mean]({page}#tpc-h) | Elapsed time | 10 | 10 to 10 | 1 |",
-        f"| [The weakest of 29 results: by UUID]({page}#skewed-data) | CPU time | 0.50 | 0.12 to 1.0 | 3 |",
+        f"| [The weakest of all benchmarks: by UUID]({page}#skewed-data) | CPU time | 0.50 | 0.12 to 1.0 | 3 |",
     ]
 
 
