@@ -55,7 +55,8 @@ def _join_values(results: Sequence[Result], key: str) -> str:
 
 
 def _warn_if_quick(results: Sequence[Result]) -> str:
-    return "\n**These figures are from `--quick`, and mean nothing.**" * any(result["is_quick"] for result in results)
+    is_quick = any(result["is_quick"] for result in results)
+    return "\n**These figures are from `--quick`, and mean nothing.**" if is_quick else ""
 
 
 def _describe_run(results: Sequence[Result]) -> str:
@@ -71,8 +72,7 @@ def _find_weakest(sections: Mapping[str, Section]) -> tuple[str, Comparison]:
     """Return the lowest of all ratios with its part."""
     comparisons = [(part, one) for part, section in sections.items() for one in section.comparisons]
     part, weakest = min(comparisons, key=lambda found: found[1].ratio)
-    name = weakest.workload if weakest.workload[1].isupper() else weakest.workload[0].lower() + weakest.workload[1:]
-    return part, weakest._replace(workload=f"The weakest of all benchmarks: {name}")
+    return part, weakest._replace(workload=f"The weakest of all benchmarks: {weakest.workload}")
 
 
 def list_headlines(sections: Mapping[str, Section]) -> list[tuple[str, Comparison]]:
@@ -124,7 +124,7 @@ def render_pages(benchmarks: str, readme: str, results: Mapping[str, Result]) ->
     sections = {part: render_part(part, results[part]["figures"]) for part in PARTS if part in results}
     if not any(section.comparisons for section in sections.values()):
         raise ValueError("no result compares the cluster with MySQL")
-    blocks = {part: f"This part has no result. `scripts/bench/all --parts {part}` measures it." for part in PARTS}
+    blocks = {part: f"This part has no result. Run `scripts/bench/all --write-pages --parts {part}`." for part in PARTS}
     blocks |= {part: f"```text\n{results[part]['command']}\n```\n\n{one.text}" for part, one in sections.items()}
     blocks["run"] = _describe_run([results[part] for part in sections])
     blocks["headlines"] = _format_headlines(sections, "")

@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from tests.support.bench_figures import divide_rounds
+
 
 @dataclass(frozen=True)
 class Line:
@@ -51,7 +53,7 @@ _BULK = {"result": 0.8, "load": 1.0, "dump": 1.0}
 
 def _ratio(work: str, ours: Sequence[float], theirs: Sequence[float], least: float | None) -> Line:
     """Build a line from rates that were measured in the same rounds."""
-    ratios = [a / b for a, b in zip(ours, theirs, strict=True)]
+    ratios = divide_rounds(ours, theirs)
     return Line(work, statistics.median(ratios), min(ratios), max(ratios), at_least=least)
 
 

@@ -304,6 +304,7 @@ def running_pids(data_dir: Path) -> dict[str, int]:
 
 
 def _has_main_thread(pid: int) -> bool:
+    """Return False as soon as a killed process's main thread has ended, although its other threads may remain."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
     except OSError:

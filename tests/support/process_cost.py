@@ -60,6 +60,12 @@ def read_disk_bytes(pid: int) -> int:
     return int(Path(f"/proc/{pid}/io").read_text().partition("read_bytes:")[2].split()[0])
 
 
+def read_busy_s() -> float:
+    """Return the CPU time that the whole machine has used since boot."""
+    user, nice, system, _idle, _iowait, irq, softirq = map(int, Path("/proc/stat").read_text().split()[1:8])
+    return (user + nice + system + irq + softirq) / os.sysconf("SC_CLK_TCK")
+
+
 def stolen_s() -> float:
     """Return this virtual machine's CPU steal time since boot."""
     fields = Path("/proc/stat").read_text().split(maxsplit=9)

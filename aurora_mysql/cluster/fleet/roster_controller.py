@@ -91,14 +91,16 @@ class RosterController:
         if self._node_dir.roster.is_settled:
             return
         view = self._fleet.view()
-        if self._is_replicated(view):
-            following = next_roster(view, is_placed=self.is_placed(), writer=view.own)
-            try:
-                if following is not None:
-                    self._publish(following)
-                    self._problems.clear("move")
-            except OSError as error:  # the next tick tries again
-                self._problems.report("move", logging.WARNING, "a zone's move can't continue: %s", error)
+        if not self._is_replicated(view):
+            return
+        following = next_roster(view, is_placed=self.is_placed(), writer=view.own)
+        if following is None:
+            return
+        try:
+            self._publish(following)
+            self._problems.clear("move")
+        except OSError as error:  # the next tick tries again
+            self._problems.report("move", logging.WARNING, "a zone's move can't continue: %s", error)
 
     def _remove_expired(self, timeout_s: float) -> None:
         view = self._fleet.view()

@@ -150,7 +150,7 @@ def test_readme_has_the_median_and_the_range_of_each_headline() -> None:
         f"| [sysbench `oltp_insert` on three machines, 1 client]({page}#commits-with-replicas) | Throughput | 2.0"
         " | 2.0 to 8.0 | 3 |",
         f"| [TPC-H at scale factor 0.1, geometric mean]({page}#tpc-h) | Elapsed time | 10 | 10 to 10 | 1 |",
-        f"| [The weakest of all benchmarks: by UUID]({page}#skewed-data) | CPU time | 0.50 | 0.12 to 1.0 | 3 |",
+        f"| [The weakest of all benchmarks: By UUID]({page}#skewed-data) | CPU time | 0.50 | 0.12 to 1.0 | 3 |",
     ]
 
 
@@ -159,10 +159,10 @@ def test_weakest_result_can_be_from_any_part() -> None:
     results["conditions"]["figures"]["conditions"][1]["ratio"] = 0.04
     pages = render(results)
     assert (
-        "a transaction that only reads](docs/reference/benchmarks.md#outside-sysbench) | Throughput | 0.040"
+        "A transaction that only reads](docs/reference/benchmarks.md#outside-sysbench) | Throughput | 0.040"
         in pages.readme
     )
-    assert "a transaction that only reads" in pages.chart
+    assert "A transaction that only reads" in pages.chart
 
 
 def test_chart_has_a_logarithmic_axis_and_keeps_text_as_text() -> None:
