@@ -62,6 +62,11 @@ _ERRNOS_BY_SQLSTATE = {
     "P0001": (ER.SIGNAL_EXCEPTION,),
 }
 _SQLSTATE_BY_ERRNO = {errno: sqlstate for sqlstate, errnos in _ERRNOS_BY_SQLSTATE.items() for errno in errnos}
+#: Some clients recognize these errors by PostgreSQL's text.
+_MESSAGES_BY_ERRNO: dict[int, str] = {
+    ER.LOCK_DEADLOCK: "deadlock detected",
+    ER.LOCK_WAIT_TIMEOUT: "canceling statement due to lock timeout",
+}
 
 
 class PgError(Exception):
@@ -99,7 +104,7 @@ def translate_error(error: MySQLError) -> PgError:
     sqlstate = _SQLSTATE_BY_ERRNO.get(error.errno, "XX000" if error.sqlstate == "HY000" else error.sqlstate)
     if error.errno == ER.ERROR_DURING_COMMIT and NOTHING_COMMITTED in error.message:
         sqlstate = "40000"
-    translated = PgError(sqlstate, error.message)
+    translated = PgError(sqlstate, _MESSAGES_BY_ERRNO.get(error.errno, error.message))
     if sqlstate == "0A000":
         translated.fields["H"] = "The MySQL endpoint has the same limit."
     translated.errno = error.errno
