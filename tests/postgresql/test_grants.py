@@ -192,13 +192,7 @@ def test_a_grant_does_not_outlast_a_concurrent_drop(endpoint, database, pg, mysq
 def test_a_restriction_is_in_force_or_refused(pg, mysql, database, user):
     pg.execute("""CREATE TABLE t (a serial); CREATE VIEW v AS TABLE t; CREATE TYPE e AS ENUM (); CREATE SCHEMA s;
         CREATE EXTENSION fuzzystrmatch SCHEMA s; CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1'""")
-    barriers = (
-        "REVOKE ALL ON SCHEMA public FROM PUBLIC",
-        f"REVOKE CONNECT ON DATABASE {database} FROM PUBLIC",
-        "REVOKE USAGE ON TYPE e FROM PUBLIC",
-    )
-    for sql in barriers:
-        pg.execute(sql)
+    pg.execute("REVOKE USAGE ON TYPE e FROM PUBLIC")
     pg.execute(f"GRANT SELECT ON t TO {user} WITH GRANT OPTION")
     pg.execute(f"""REVOKE CREATE ON SCHEMA public FROM PUBLIC; REVOKE ALL ON SCHEMA s FROM PUBLIC;
         REVOKE ALL ON v, t_a_seq FROM PUBLIC; REVOKE TEMP ON DATABASE {database} FROM PUBLIC;
@@ -207,7 +201,9 @@ def test_a_restriction_is_in_force_or_refused(pg, mysql, database, user):
     pg.execute(f"GRANT SELECT ON t TO second_{database}")
     mysql.query(f"GRANT ALTER ON t TO second_{database}")
     refused = (
-        *barriers,
+        "REVOKE USAGE ON TYPE e FROM PUBLIC",
+        f"REVOKE USAGE ON SCHEMA public FROM {user}",
+        f"REVOKE CONNECT ON DATABASE {database} FROM PUBLIC, {user}",
         "REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC",
         "REVOKE ALL ON FUNCTION s.soundex FROM PUBLIC",
         "REVOKE ALL ON FUNCTION pg_sleep FROM PUBLIC",
@@ -228,6 +224,30 @@ def test_a_restriction_is_in_force_or_refused(pg, mysql, database, user):
         "REVOKE ALL ON FUNCTION f FROM nobody": "42704",
     }.items():
         assert run_statement(pg, sql) == sqlstate, sql
+
+
+def test_only_accounts_with_privileges_can_use_a_database(pg, database, user, connect):
+    warnings = []
+    pg.execute(f"CREATE TABLE t (a int); GRANT SELECT ON t TO {user}")
+    pg.add_notice_handler(lambda notice: warnings.append(notice.sqlstate))
+    pg.execute(f"REVOKE ALL ON SCHEMA public FROM PUBLIC; REVOKE CONNECT ON DATABASE {database} FROM PUBLIC")
+    assert warnings == ["01006", "01006"]
+    with connect() as app:
+        assert is_allowed(app, "TABLE t")
+    pg.execute(f"REVOKE ALL ON t FROM {user}")
+    with pytest.raises(psycopg.OperationalError, match="denied"):
+        connect()
+
+
+def test_a_dump_opens_no_routine_to_everyone(pg, oracle):
+    for name, security in (("plain", "INVOKER"), ("closed", "DEFINER"), ("opened", "DEFINER")):
+        pg.execute(f"CREATE FUNCTION {name}() RETURNS int SECURITY {security} LANGUAGE sql AS 'SELECT 1'")
+    pg.execute("""GRANT EXECUTE ON FUNCTION opened TO PUBLIC;
+        CREATE PROCEDURE altered() LANGUAGE sql AS 'SELECT 1'; ALTER PROCEDURE altered SECURITY DEFINER""")
+    run_psql(oracle, dump(pg, "--no-owner"))
+    public = """SELECT proname FROM pg_proc
+        WHERE pronamespace = 'public'::regnamespace AND has_function_privilege('public', oid, 'EXECUTE') ORDER BY 1"""
+    assert oracle.execute(public).fetchall() == [("opened",), ("plain",)]
 
 
 def test_a_dump_restores_with_its_owners_and_privileges(pg, oracle, user, connect):

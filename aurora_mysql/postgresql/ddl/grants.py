@@ -18,7 +18,6 @@ from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.query.privileges import get_source_name
 from aurora_mysql.postgresql.statement import Outcome, Plan, Session, Statement
 from aurora_mysql.sql.access.privileges import (
-    DATABASE_PRIVILEGES,
     Account,
     accounts_of,
     expand_roles,
@@ -192,31 +191,19 @@ def _accept_without_effect(session: Session, statement: GrantStatement) -> None:
             hint = f"It would have no effect, because {reason}. Revoke CREATE and CREATE ROUTINE through MySQL."
             raise unsupported(f"revoking a {statement.kind.lower()} from PUBLIC", hint)
         send_notice(session, f"later grants will also give access: {reason}", "WARNING", "01006")
-    elif databases := _list_closed_databases(session, statement):
-        reason = "a privilege on a table or a routine includes CONNECT and USAGE"
-        if any(_has_partial_user(session.catalog, one, session.ctx.user.user) for one in databases):
-            hint = f"An account would keep its access, because {reason}. Revoke that privilege instead."
-            raise unsupported(f"revoking the use of this {statement.kind.lower()} from PUBLIC", hint)
-        send_notice(session, f"later grants will also give access: {reason}", "WARNING", "01006")
+    elif _revokes_access(statement):
+        # PUBLIC never has these privileges here, and a REVOKE from PUBLIC leaves those of single accounts.
+        reason = "an account has CONNECT and USAGE as long as it has any privilege in the database, even on one table"
+        send_notice(session, f"no account has lost its access: {reason}", "WARNING", "01006")
 
 
-def _list_closed_databases(session: Session, statement: GrantStatement) -> list[str]:
-    """Return the databases in which a REVOKE takes CONNECT or USAGE from PUBLIC, which has those by default."""
-    names, privileges = [item[0].name for item in statement.objects], {one.name for one in statement.privileges}
-    if statement.kind == "DATABASE" and privileges & {"ALL", "CONNECT"}:
-        return names
-    is_closed = statement.kind == "SCHEMA" and privileges & {"ALL", "USAGE"} and PUBLIC in names
-    return [session.ctx.database] if is_closed else []
-
-
-def _has_partial_user(catalog: Catalog, database: str, own_user: str) -> bool:
-    """Return True if another account can use the database only because of its grants on single objects."""
-    holders = {key[:2] for key in catalog.grants if key[2] == database and key[3]}
-    return bool(holders) and any(
-        not holders.isdisjoint(accounts)
-        and not has_privilege(catalog, accounts, "|".join(DATABASE_PRIVILEGES), database, "")
-        for accounts in _list_other_users(catalog, own_user)
-    )
+def _revokes_access(statement: GrantStatement) -> bool:
+    """Return True if a REVOKE takes CONNECT or USAGE where PostgreSQL grants it to PUBLIC by default."""
+    privileges = {one.name for one in statement.privileges}
+    if statement.kind == "DATABASE":
+        return bool(privileges & {"ALL", "CONNECT"})
+    is_public = statement.kind == "SCHEMA" and any(item[0].name == PUBLIC for item in statement.objects)
+    return is_public and bool(privileges & {"ALL", "USAGE"})
 
 
 def _has_author(catalog: Catalog, database: str, own_user: str) -> bool:

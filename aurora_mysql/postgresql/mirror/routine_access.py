@@ -83,7 +83,7 @@ class RoutineAccess:
                 continue  # CREATE TRIGGER doesn't need EXECUTE on the database
             if not self.may_call(one):
                 restricted[one.identity] = Callers.NOBODY
-            elif one.is_public is False:
+            elif not one.is_public:
                 restricted[one.identity] = Callers.ACCOUNT
         return restricted
 
