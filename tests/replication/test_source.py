@@ -250,6 +250,20 @@ def test_schema_changes_and_rows_of_a_postgresql_transaction_are_replicated_in_o
     assert_replicated(cluster, mysql, "SELECT count(*) FROM d.`s.c`")
 
 
+def test_a_replica_can_revoke_a_grant_that_has_followed_a_rename(cluster, mysql, run):
+    run("CREATE TABLE t (a int, b int)", "CREATE USER renaming")
+    with Endpoint(cluster).connect("d") as pg:
+        pg.execute("GRANT SELECT (a), UPDATE (b), DELETE ON t TO renaming WITH GRANT OPTION")
+        pg.execute("ALTER TABLE t RENAME a TO c")
+        run("REVOKE SELECT (c) ON t FROM renaming")
+        pg.execute("ALTER TABLE t RENAME TO w")
+    run("REVOKE DELETE ON w FROM renaming")
+    assert_replicated(cluster, mysql)
+    expected = ("GRANT UPDATE (`b`) ON `d`.`w` TO `renaming`@`%` WITH GRANT OPTION",)
+    assert all(expected in server.query("SHOW GRANTS FOR renaming") for server in (cluster, mysql))
+    run("DROP USER renaming")
+
+
 def test_a_definition_from_a_binary_connection_has_the_same_text_on_a_replica(cluster, mysql, run):
     run("SET NAMES binary", "CREATE TABLE t (id INT PRIMARY KEY, e ENUM('é') DEFAULT 'é') CHARSET latin1")
     run("INSERT INTO t (id) VALUES (1)")

@@ -21,6 +21,7 @@ from aurora_mysql.sql.parse.portability.collations import replace_collations
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.statements.admin.grants import format_bound_grant
 from aurora_mysql.sql.statements.show.accounts import format_account_options
 from aurora_mysql.sql.statements.show.create_statements import create_table_text
 
@@ -87,6 +88,8 @@ def describe_schema_change(
         text = make_portable(text, stores_text=stores_text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
         # Replicas filter a statement about a database by that database.
         statements = [(next(iter(delta.databases), ctx.database), text)]
+        if words[0] == "REVOKE" and before is not None:
+            statements[:0] = [(ctx.database, sql) for sql in _repeat_bound_grants(tokens, delta, before)]
     encoded = tuple((database, sql.encode(errors="surrogateescape")) for database, sql in statements)
     return Annotation(ctx.origin_server_id, encoded, has_rows and words[:2] == ["CREATE", "TABLE"], settings)
 
@@ -121,6 +124,17 @@ def _generate_statements(
             zone = ctx.settings.tzinfo
             return [(table.database, create_table_text(table, zone, for_mariadb=True)) for table in tables]
     return None
+
+
+def _repeat_bound_grants(tokens: Sequence[Token], delta: CatalogDelta, before: Catalog) -> list[str]:
+    """Return the statements that give a replica the grants without which a REVOKE would fail there.
+
+    A grant of the PostgreSQL endpoint follows a rename only on this cluster. MariaDB has no REVOKE IF EXISTS.
+    """
+    words = [token.upper for token in tokens if token.kind in ("word", "op")]
+    if words[1] == "IF" or "ON" not in words or "*" in words:
+        return []
+    return [format_bound_grant(held) for held in map(before.grants.get, delta.grants) if held and held.bound]
 
 
 def _replace_ignored_options(text: str, tokens: Sequence[Token]) -> str:

@@ -353,6 +353,14 @@ def grants_text(
     return lines + _role_lines(catalog, account, mandatory, grantee)
 
 
+def format_bound_grant(grant: Grant) -> str:
+    """Return the GRANT of the parts that belong to a table and its columns, and not to their names."""
+    names = frozenset(name for name, column in grant.bound if not column)
+    privileges = _format_privileges(names - {GRANT_OPTION}, frozenset(part for part in grant.bound if part[1]))
+    level, grantee = _format_level(grant.database, grant.table), quote_account(grant.user, grant.host)
+    return f"GRANT {privileges} ON {level} TO {grantee}{' WITH GRANT OPTION' * (GRANT_OPTION in names)}"
+
+
 def _order_level(level: tuple[str, str]) -> tuple[bool, str, tuple[str, str]]:
     """Return the sort key for MySQL's order: global, databases, tables, procedures, functions."""
     routine = parse_routine_level(level[1])
