@@ -565,6 +565,8 @@ class Transaction:
 
         Without a `key`, any row of the table counts.
         """
+    def list_tables_with_reused_keys(self) -> list[int]:
+        """Return the tables in which it has inserted a key whose row others may have deleted after the read view."""
     def deactivate(self) -> None:
         """End the read view. The locks and rows stay."""
     def end(self) -> bool:

@@ -1,8 +1,14 @@
 """Row versions decide the conflicts at REPEATABLE READ, and the rechecks after a wait, as they do in PostgreSQL."""
 
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+
 from tests.support.cluster import wait_for
 from tests.support.postgresql import WARM_EXECUTIONS, run_endpoint
 from tests.support.postgresql_scenarios import parametrize_scenarios, run_scenario
+from tests.support.postgresql_scripts import run_statement
 
 SETUP = """
     CREATE TABLE t (id int PRIMARY KEY, v int, u int UNIQUE); INSERT INTO t VALUES (1, 10, 1), (2, 20, 2), (3, 30, 3);
@@ -77,6 +83,31 @@ SCENARIOS = {
         B ROLLBACK TO s; INSERT INTO c (u) VALUES (7)
         B ROLLBACK TO s; INSERT INTO c (u) VALUES (2)
         B ROLLBACK TO s; INSERT INTO t VALUES (5, 50, 5); INSERT INTO c VALUES (5, 0, 5), (1, 0, 1)""",
+    "a child changes its key while its parent waits": """
+        C CREATE TABLE d (id int PRIMARY KEY, u int UNIQUE, a int REFERENCES t ON DELETE RESTRICT, b int REFERENCES t)
+        C INSERT INTO d VALUES (1, 1, 1, 2)
+        A BEGIN; UPDATE d SET u = 2
+        B BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s
+        B DELETE FROM t WHERE id = 1 ...
+        A COMMIT
+        B
+        B ROLLBACK TO s; DELETE FROM t WHERE id = 1
+        A BEGIN; UPDATE d SET u = 3
+        B ROLLBACK TO s; UPDATE t SET id = 9 WHERE id = 2 ...
+        A COMMIT
+        B""",
+    "a reused key leaves other rows readable": f"""
+        B {RR}
+        C DELETE FROM t WHERE id = 1
+        B INSERT INTO t VALUES (1, 11, 9), (4, 40, 4) RETURNING *
+        B SELECT * FROM t WHERE id IN (2, 4) ORDER BY id
+        B UPDATE t SET v = 12 WHERE u = 9 RETURNING *
+        B SELECT count(*) FROM c
+        B SAVEPOINT r; UPDATE t SET v = 0 WHERE id = 1
+        B ROLLBACK TO r; INSERT INTO c VALUES (1)
+        B ROLLBACK TO s; SELECT * FROM t ORDER BY id
+        B WITH new AS (INSERT INTO t VALUES (1, 13, 9) RETURNING v) SELECT t.v, new.v FROM t, new ORDER BY id
+        B COMMIT; SELECT * FROM t ORDER BY id""",
     "a table lock precedes the snapshot": """
         A BEGIN; UPDATE t SET v = 40 WHERE id = 1
         B BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s; SET CONSTRAINTS ALL DEFERRED; SHOW TimeZone
@@ -165,6 +196,50 @@ def test_scenario_matches_postgresql(endpoint, reference, name, is_warm):
     # The session that looks for a deadlock first is PostgreSQL's victim.
     theirs = run_scenario(reference, f"{SETUP}; SET deadlock_timeout = '1min'", SCENARIOS[name], is_warm)
     assert run_scenario(endpoint, SETUP, SCENARIOS[name], is_warm) == theirs
+
+
+@pytest.mark.parametrize("level", ["REPEATABLE READ", "SERIALIZABLE"])
+def test_a_statement_fails_if_a_reused_key_hides_a_row_from_it(endpoint, database, pg, level):
+    pg.execute(f"{SETUP}; CREATE FUNCTION total() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT sum(v) FROM t'")
+    pg.execute("CREATE VIEW w AS TABLE t")
+    writes = (
+        "INSERT INTO t VALUES (1, 11, 9)",
+        "UPDATE t SET id = 1 WHERE id = 2",
+        "INSERT INTO t VALUES (1, 11, 9); DELETE FROM t WHERE u = 9",
+    )
+    reads = (
+        "SELECT v FROM t WHERE id = 1",
+        "SELECT id FROM t WHERE u = 1",
+        "SELECT sum(v) OVER () FROM w",
+        "SELECT total()",
+        "INSERT INTO c (n) SELECT v FROM t",
+        "WITH gone AS (DELETE FROM c RETURNING n) SELECT * FROM gone, t",
+        "MERGE INTO t USING c ON id = n - 4 WHEN MATCHED THEN DO NOTHING",
+        "DECLARE rows CURSOR FOR TABLE t; FETCH ALL rows",
+    )
+    with endpoint.connect(database) as other:
+        for write in (*writes[:1] * (WARM_EXECUTIONS + 1), *writes[1:]):
+            for read in reads if write != writes[0] else reads[:1]:
+                pg.execute(f"BEGIN ISOLATION LEVEL {level}")
+                assert pg.execute(reads[0]).fetchall() == [(10,)]
+                other.execute("DELETE FROM t WHERE id = 1")
+                pg.execute(write)
+                assert run_statement(pg, read) == "40001", (write, read)
+                pg.execute("ROLLBACK")
+                other.execute("INSERT INTO t VALUES (1, 10, 1)")
+
+
+def test_lock_errors_have_the_messages_of_postgresql(endpoint, database, pg):
+    pg.execute(SETUP)
+    pg.execute("BEGIN; DELETE FROM c; UPDATE t SET v = 0 WHERE id = 1")
+    with endpoint.connect(database) as other, ThreadPoolExecutor() as pool:
+        with pytest.raises(psycopg.errors.LockNotAvailable, match=r"^canceling statement due to lock timeout$"):
+            other.execute("SET lock_timeout = 1; UPDATE t SET v = 1 WHERE id = 1")
+        other.execute("SET lock_timeout = 0; BEGIN; UPDATE t SET v = 1 WHERE id = 2")
+        waiting = pool.submit(pg.execute, "UPDATE t SET v = 0 WHERE id = 2")
+        with pytest.raises(psycopg.errors.DeadlockDetected, match=r"^deadlock detected$"):
+            other.execute("UPDATE t SET v = 1 WHERE id = 1")
+        assert waiting.result(20).rowcount == 1
 
 
 def test_the_binary_log_lacks_updates_that_change_nothing(programs, tmp_path):

@@ -26,7 +26,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
-from aurora_mysql.util.lsn import ZERO_LSN
+from aurora_mysql.util.lsn import ZERO_LSN, Lsn
 
 Fetch = Callable[[duckdb.DuckDBPyConnection], list[Row]]
 
@@ -50,6 +50,13 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues, view: Statemen
                 if written:
                     return row
         return await read_latest(tx, keys, normal)
+    return await read_committed(tx, table, normal, lsn, view)
+
+
+async def read_committed(
+    tx: Transaction, table: Table, normal: Key, lsn: Lsn, view: StatementView | None = None
+) -> Row | None:
+    """Return the committed row with a normalized key in the read view, which is at `lsn`."""
     stored = tx.engine.row_store.table(table.id)
     if stored is not None and stored.keys.table is table and await tx.engine.row_store.load(stored, tx.ctx):
         found = await read_cached(tx.engine.executor, lambda: stored.get(normal, lsn), tx.ctx)

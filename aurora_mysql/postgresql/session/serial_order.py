@@ -27,6 +27,7 @@ from aurora_mysql.sql.result import Value
 
 #: A table's database and name.
 Name = tuple[str, str]
+HashedRow = tuple[int, ...]
 
 #: For one transaction.
 _MAX_SEARCHES = 10_000
@@ -42,11 +43,22 @@ def _hash_value(value: Value) -> int:
     return hash((value.lower() if len(value) == 36 else value).rstrip(" "))
 
 
+def hash_row(row: Row) -> HashedRow:
+    return tuple(map(_hash_value, row))
+
+
 class _Searches(NamedTuple):
     """The hashes of the values that a transaction has searched a table for, by the positions of their columns."""
 
     columns: Sequence[Column]
     by_positions: dict[tuple[int, ...], set[tuple[int, ...]]]
+
+    def find_any(self, columns: Sequence[Column], rows: Sequence[HashedRow]) -> bool:
+        return self.columns != columns or any(
+            tuple([row[at] for at in positions]) in searched
+            for positions, searched in self.by_positions.items()
+            for row in rows
+        )
 
 
 class _Write(NamedTuple):
@@ -55,14 +67,7 @@ class _Write(NamedTuple):
     number: int
     name: Name
     columns: Sequence[Column]
-    rows: Sequence[tuple[int, ...]]
-
-    def is_found_by(self, searches: _Searches) -> bool:
-        return searches.columns != self.columns or any(
-            tuple([row[at] for at in positions]) in searched
-            for positions, searched in searches.by_positions.items()
-            for row in self.rows
-        )
+    rows: Sequence[HashedRow]
 
 
 class Reads:
@@ -72,6 +77,11 @@ class Reads:
         self.start, self._count = start, 0
         #: None stands for all rows of a table or view.
         self.searches: dict[Name, _Searches | None] = {}
+
+    def finds(self, table: Table, row: HashedRow) -> bool:
+        """Return True if a search of this table, which must have one, may find the row."""
+        searches = self.searches[table.database, table.name]
+        return searches is None or searches.find_any(table.columns, [row])
 
     def add_table(self, name: Name) -> None:
         self.searches[name] = None
@@ -126,7 +136,7 @@ class SerialOrder:
         if (searches := reads.searches[name]) is None or self._last_unlisted.get(name, 0) > reads.start:
             return True
         later = takewhile(lambda write: write.number > reads.start, reversed(self._writes))
-        return any(write.name == name and write.is_found_by(searches) for write in later)
+        return any(write.name == name and searches.find_any(write.columns, write.rows) for write in later)
 
     @asynccontextmanager
     async def validate(self, catalog: Catalog, reads: Reads, written: Sequence[OwnRows]) -> AsyncIterator[None]:
@@ -153,7 +163,7 @@ class SerialOrder:
         if rows is None or len(rows) * len(table.columns) > _MAX_WRITTEN_VALUES // 2:
             self._last_unlisted[name] = self._commit_count
         else:
-            hashes = [tuple(map(_hash_value, row)) for row in rows]
+            hashes = list(map(hash_row, rows))
             self._writes.append(_Write(self._commit_count, name, table.columns, hashes))
             self._value_count += len(rows) * len(table.columns)
 

@@ -30,6 +30,7 @@ from aurora_mysql.postgresql.session.advisory_locks import AdvisoryLocks
 from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.notifications import NotificationHub, Notifications
 from aurora_mysql.postgresql.session.portals import Portals
+from aurora_mysql.postgresql.session.reused_keys import HiddenRows
 from aurora_mysql.postgresql.session.searched_values import SearchedValues
 from aurora_mysql.postgresql.session.serial_order import Reads, SerialOrder
 from aurora_mysql.postgresql.session.settings import Settings
@@ -81,6 +82,7 @@ class SessionTransaction:
         self._reads: Reads | None = None
         #: Those of the last plan whose searches are in `_reads`. Any other plan counts as reading whole tables.
         self._recorded: Needs | None = None
+        self._hidden_rows = HiddenRows()
         self.deferred_triggers: list[DeferredTrigger] = []
         self._services, self._ctx, self._client, self._mirror = services, ctx, client, mirror
         self._settings, self._portals = settings, portals
@@ -219,13 +221,23 @@ class SessionTransaction:
                 await fire(list(triggers))
 
     async def record_searches(self, session: Session, entry: CachedStatement, params: Parameters) -> None:
-        """Note the rows that a query or write is about to read, if the transaction is SERIALIZABLE."""
+        """Note the rows that a query or write is about to read, if the transaction is SERIALIZABLE.
+
+        Raises 40001 if the transaction's own rows hide one of them.
+        """
         if self._reads is not None and isinstance(entry.plan, RowPlan):
-            if entry.searches is None:
-                builtins = await load_builtins(session.mirror, entry.statement.schema.added)
-                entry.searches = SearchedValues(entry.statement, builtins, self._settings["TimeZone"])
-            await entry.searches.record(session, params, self._reads)
+            await self._add_searches(session, entry, params, self._reads)
             self._recorded = entry.plan.needs
+        tx = self._ctx.transaction
+        if tx is not None and tx.keeps_view and await self._hidden_rows.update(session, tx) and entry.statement.tree:
+            await self._add_searches(session, entry, params, reads := Reads(0))
+            self._hidden_rows.check(session, tx, reads)
+
+    async def _add_searches(self, session: Session, entry: CachedStatement, params: Parameters, reads: Reads) -> None:
+        if entry.searches is None:
+            builtins = await load_builtins(session.mirror, entry.statement.schema.added)
+            entry.searches = SearchedValues(entry.statement, builtins, self._settings["TimeZone"])
+        await entry.searches.record(session, params, reads)
 
     def record_reads(self, needs: Needs) -> None:
         if self._reads is not None and needs is not self._recorded:
@@ -442,6 +454,7 @@ class SessionTransaction:
         self.checked_keys.clear()
         self.deferred_triggers.clear()
         self._reads = self._recorded = None
+        self._hidden_rows = HiddenRows()
         self.deferrals = {}
         self.notifications.roll_back_to(0)
         self.advisory_locks.roll_back_to(0)

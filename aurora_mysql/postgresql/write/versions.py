@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.duckdb_schema import key_collations
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.engine.keys import make_normalizer, make_picker
+from aurora_mysql.engine.keys import Key, make_normalizer, make_picker
 from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotLoadedError
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys
 from aurora_mysql.engine.transaction.queries import find_by_columns
-from aurora_mysql.engine.transaction.row_reads import open_table, read_row
+from aurora_mysql.engine.transaction.row_reads import open_table, read_committed, read_latest, read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.tree import NOWAIT, SKIP_LOCKED
@@ -36,6 +36,15 @@ def may_have_changed(tx: Transaction, table: Table, seen_lsn: Lsn) -> bool:
 
 def is_own(tx: Transaction, table: Table, row: Row) -> bool:
     return tx.engine.keys_of(table).row_key(row) in tx.own_rows(table)
+
+
+async def find_hidden_row(tx: Transaction, table: Table, key: Key) -> Row | None:
+    """Return the snapshot's row with a key that the transaction has written, if another one had deleted that row."""
+    keys = tx.engine.keys_of(table)
+    if not tx.handle.find_changes(table.id, key, keys.number_kinds)[0] or key not in tx.own_rows(table):
+        return None
+    row = await read_committed(tx, table, key, tx.snapshot_lsn)
+    return row if row is not None and await read_latest(tx, keys, key) is None else None
 
 
 async def require_visible(tx: Transaction, table: Table, newest: Row) -> None:
@@ -105,6 +114,9 @@ async def has_visible_parent(tx: Transaction, table: Table, columns: Sequence[st
         newest = await find_by_columns(tx, table, columns, values, key_collations(table, columns))
         candidates = list(map(keys.key_values, [*newest, *await _search_snapshot(tx, table, columns, values)]))
     for key in candidates:
+        hidden = await find_hidden_row(tx, table, keys.values_key(key))
+        if hidden is not None and normalize(pick(hidden)) == normalize(values):
+            raise describe_conflict(None)
         if (row := await read_row(tx, table, key)) is not None and normalize(pick(row)) == normalize(values):
             locked = await get_for_update(tx, table, key, mode="KS")
             if not is_own(tx, table, row):

@@ -21,7 +21,7 @@ class Verdict(enum.Enum):
     PART_ORDER = "same until an error or wait that depends on the order of the parts of WITH"
     EARLIER_END = "same until a rollback to a savepoint ends a wait that PostgreSQL continues"
     KNOWN_LOCK = "same until a wait for a lock that is documented to differ"
-    REUSED_KEY = "same until PostgreSQL's snapshot has two rows with one primary key"
+    REUSED_KEY = "same until 40001 where PostgreSQL's snapshot has two rows with one primary key"
     SERIALIZABLE = "40001 on one side, and the committed results are serializable"
     NOT_COMPARABLE = "40001 on one side, and results that PostgreSQL doesn't serialize either"
     NOT_SERIALIZABLE = "NOT SERIALIZABLE"

@@ -32,9 +32,9 @@ def watch_keys(script: Script) -> Script:
 def has_reused_key(script: Script, watched: list[Event], own: Event) -> bool:
     """Return whether PostgreSQL's events for :func:`watch_keys` report two rows in the transaction of the event `own`.
 
-    Its snapshot has a row that another transaction has deleted, beside the new one. The endpoint shows only the latter.
+    Its snapshot has a row that another transaction has deleted, beside the new one. That excuses only the error 40001.
     """
-    if own.at == len(script.steps):
+    if own.status != "40001" and "caught 40001" not in own.notices:
         return False
     session = script.steps[own.at].session
     steps = [at for at in range(own.at + 1) if script.steps[at].session == session]

@@ -285,6 +285,10 @@ impl Transaction {
         Ok((changes.is_written, changes.is_replaced))
     }
 
+    fn list_tables_with_reused_keys(&self) -> Vec<TableId> {
+        self.lock().tables_with_reused_keys.iter().copied().collect()
+    }
+
     fn deactivate(&self) {
         self.lock().is_active = false;
         self.core.shared.latch().views.remove(&self.id);

@@ -158,6 +158,7 @@ impl TableWrites {
         let mut transaction = self.handle.lock().unwrap();
         transaction.uses_counters = true;
         transaction.announce_write(&self.core.shared, self.table);
+        transaction.check_key_reuse(&self.core.shared, self.table, &key, &change);
         let outcome = transaction.writes.write(self.table, &key, change);
         drop(transaction);
         outcome.map_err(make_spill_error)

@@ -18,8 +18,8 @@ use crate::exec::machine::read_clock;
 use crate::locks::Waker;
 use crate::postgresql::messages::{Binding, Formats, Request, Subject, append_description, append_message, find_query};
 use crate::quarantine::Identity;
-use crate::transaction::Isolation;
 use crate::transaction::context::Context;
+use crate::transaction::{Handle, Isolation};
 use crate::values::{Value, encode_values};
 
 /// A statement's text, and what a client is told about the statement.
@@ -202,6 +202,9 @@ impl Runner {
         // Python takes the snapshot of the other levels, even for a statement without tables.
         let needs_snapshot = is_block && self.settings.isolation != Isolation::ReadCommitted;
         require(self.transaction.is_some() || !needs_snapshot, Declined::TransactionControl)?;
+        // Python decides whether the statement would see a row that the transaction's own row hides.
+        let reuses_keys = |handle: &Handle| !handle.lock().unwrap().tables_with_reused_keys.is_empty();
+        require(!self.transaction.as_ref().is_some_and(reuses_keys), Declined::SessionState)?;
         let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, !is_block, false));
         let handle = self.transaction.insert(handle).clone();
         let may_wait = self.settings.lock_timeout.is_some() && plan.may_wait();

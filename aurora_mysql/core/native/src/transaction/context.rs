@@ -429,6 +429,7 @@ impl<'a> Context<'a> {
         let blocked = enters_indexes.then(|| self.find_blocked_insertion(table, &change.row, change.before.as_deref()));
         let blocked = blocked.flatten();
         if blocked.is_none() {
+            transaction.check_key_reuse(self.shared, table, key, &change);
             if transaction.writes.history.should_record(table, self.shared.records_history.load(Relaxed)) {
                 transaction.writes.write_with_history(table, key, change, self.flags.checks_foreign_keys)?;
             } else {

@@ -38,7 +38,7 @@ use row_versions::Changes;
 use shared::{Shared, State, View};
 use table_writes::Search;
 use undo_log::WriteMark;
-use write_set::WriteSet;
+use write_set::{RowChange, WriteSet};
 
 /// A thread locks a transaction after its session and before the latch, and never two transactions at a time.
 pub type Handle = Arc<Mutex<Transaction>>;
@@ -112,6 +112,8 @@ pub struct Transaction {
     pub savepoints: Vec<Savepoint>,
     /// Set if the transaction asks for `RowVersions`. With `view_lsn`, it is the stamp of the snapshot.
     version_number: Option<u64>,
+    /// The tables in which an inserted row may have the key of a row that only PostgreSQL's snapshot still has.
+    pub tables_with_reused_keys: BTreeSet<TableId>,
     statement: StatementLog,
     is_registered: bool,
     /// The transaction's entries in `State::written_tables`.
@@ -136,6 +138,7 @@ impl Transaction {
             statement_views: Vec::new(),
             savepoints,
             version_number: None,
+            tables_with_reused_keys: BTreeSet::new(),
             statement,
             is_registered: false,
             written_tables: Vec::new(),
@@ -206,6 +209,13 @@ impl Transaction {
     pub fn find_changes(&self, shared: &Shared, table: TableId, key: Option<&[u8]>) -> Changes {
         let find = |snapshot| shared.row_versions.lock().unwrap().find_changes(table, key, snapshot);
         self.view_lsn.zip(self.version_number).map(find).unwrap_or_default()
+    }
+
+    /// Notes the table if a change inserts a key whose row another transaction may have deleted since the read view.
+    pub fn check_key_reuse(&mut self, shared: &Shared, table: TableId, key: &[u8], change: &RowChange) {
+        if change.before.is_none() && self.find_changes(shared, table, Some(key)).is_written {
+            self.tables_with_reused_keys.insert(table);
+        }
     }
 
     /// Must follow the commit and precede `end`. A commit without redo has no `lsn`.

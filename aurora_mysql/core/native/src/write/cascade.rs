@@ -188,10 +188,10 @@ impl<'a> Writer<'a> {
         let primary = self.identify(table, &identity.key, candidate).await?;
         let mode = if key.is_postgresql && action == Action::Restrict { Mode::KeyShare } else { Mode::Exclusive };
         let locked = self.lock_row(identity, primary, mode).await?;
-        // With PostgreSQL's snapshot, a child is a conflict even if it has gone during the wait.
+        // With PostgreSQL's snapshot, a child is a conflict even if it has gone or changed during the wait.
         let changes = self.context.find_changes(identity.id, || encode_identity(identity, primary));
         if (changes.is_written || changes.may_be_replaced)
-            && (action != Action::Restrict || locked.is_none())
+            && (action != Action::Restrict || locked != Some(candidate))
             && self.are_linked(table, key, values, self.pick(candidate, &key.other_positions)).await?
         {
             self.ask(Request::RequireVisibleChild { number, row: candidate }, table, Declined::Constraint).await?;
