@@ -12,6 +12,9 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.lsn import ZERO_LSN
 
+#: A view remembers this many rows. For further ones, `find_writer` knows only the last write.
+MAX_CHANGED_ROWS = 100_000
+
 
 class Writer(Enum):
     #: The view's own statement, or one of its parts.
@@ -27,7 +30,7 @@ class StatementView:
     read view of its own. Without one, `lsn` is 0 and each read sees the newest commit.
     """
 
-    __slots__ = ("_mark", "_nested_bounds", "_users", "id", "lsn", "position", "tx")
+    __slots__ = ("_mark", "_changed", "_nested_bounds", "_users", "id", "lsn", "position", "tx")
 
     def __init__(self, tx: Transaction) -> None:
         self.tx, self._users = tx, 1
@@ -35,6 +38,7 @@ class StatementView:
         self.position = tx.handle.write_position
         #: The start and the end of each range of positions that nested statements have written, in ascending order.
         self._nested_bounds = array("Q")
+        self._changed: set[tuple[int, Row]] = set()
         self.id, self.lsn = tx.id, tx.snapshot_lsn if tx.keeps_view else ZERO_LSN
 
     def pin(self) -> None:
@@ -59,13 +63,22 @@ class StatementView:
         return OwnRows(self.tx.handle, self.tx.engine.keys_of(table), self.position)
 
     def find_writer(self, table: Table, row: Row) -> Writer | None:
-        """Return who has last written or deleted the key of `row`, if that was after the view was opened."""
+        """Return who has written or deleted the key of `row` after the view was opened, if anybody has.
+
+        That is the statement if it has recorded its change, and otherwise the last writer.
+        """
         if not self.has_later_writes:
             return None
         own = self.tx.own_rows(table)
-        if (position := own.native.find_write_from(own.keys.row_key(row), self.position)) is None:
+        if (position := own.native.find_write_from(key := own.keys.row_key(row), self.position)) is None:
             return None
-        return Writer.NESTED if bisect_right(self._nested_bounds, position) % 2 else Writer.STATEMENT
+        is_nested = bisect_right(self._nested_bounds, position) % 2 and (table.id, key) not in self._changed
+        return Writer.NESTED if is_nested else Writer.STATEMENT
+
+    def record_change(self, table: Table, row: Row) -> None:
+        """Note that the statement has changed or deleted a row, which it may find again after nested writes."""
+        if len(self._changed) < MAX_CHANGED_ROWS:
+            self._changed.add((table.id, self.tx.engine.keys_of(table).row_key(row)))
 
     def record_nested_writes(self, start: int) -> None:
         """Note that a nested statement has made the writes from the position `start` on."""

@@ -53,7 +53,7 @@ class ChangePlan:
         self._command = "UPDATE" if tree["commandType"] == UPDATE else "DELETE"
         self._assignments = assignments = Assignments(target, tree["targetList"] or ())
         self._event = target.describe_event(self._command, assignments.names)
-        self._width = len(target.table.columns)
+        self._width, self._has_join = len(target.table.columns), len(tree["rtable"]) > 1
         self._initial_queries = plan_initial_values(scope, assignments)
         nodes = {at: node for at, node in enumerate(assignments.nodes) if at not in self._initial_queries}
         self._constants = Expressions(scope, [one for one in nodes.values() if _is_constant(scope, one)])
@@ -158,9 +158,17 @@ class ChangePlan:
             row = await self._assignments.apply(session, run.writer, run.events, old, *values)
         else:
             row = old if await self._target.delete_row(run.writer, run.events, old) else None
+        if row is not None:
+            self._record_change(session, old)
         if row is not None and run.returned is not None:
             await run.returned.add(row + locked[self._width : self._values_start])
         return row
+
+    def _record_change(self, session: Session, old: Row) -> None:
+        """Remember a row that a join or another part of the statement may find after a function has changed it too."""
+        postponed = session.write_context.postponed
+        if (self._is_row_wise and self._has_join) or (postponed is not None and postponed.is_for_part):
+            get_view(session).record_change(self._target.table, old)
 
     async def _compute_early(self, execution: Execution, matches: list[Row]) -> list[Texts]:
         if self._early_values is None:
@@ -205,6 +213,7 @@ class ChangePlan:
                 old = self._get_current(run.writer.tx, match) if may_change else match[: self._width]
                 if old and (row := await self._assignments.apply(session, run.writer, run.events, old, early)):
                     count += 1
+                    self._record_change(session, old)
                     if run.returned is not None:
                         await run.returned.add(row + match[self._width : self._values_start])
             check_postponed_size(session.ctx)

@@ -263,6 +263,8 @@ class _MergeRun:
         elif await self._target.delete_row(self._writer, events, old):
             row = old
         self._changed_count += row is not None
+        if row is not None and not plan.writes_batches:
+            get_view(self._session).record_change(self._target.table, old)
         if self._returned is not None and row is not None:
             self._expect_returned(action)
             await self._returned.add(row)
