@@ -7,9 +7,9 @@ to find the embedded SQL, and the variables that are in scope there. The result 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from itertools import pairwise
 from typing import NamedTuple
 
+from aurora_mysql.postgresql.code.announcements import Announcer
 from aurora_mysql.postgresql.code.embedded_sql import (
     QUERY_KEYWORDS,
     WRITE_KEYWORDS,
@@ -24,7 +24,6 @@ from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, to
 
 _LIST_ENDS = ("END", "ELSE", "ELSIF", "ELSEIF", "WHEN", "EXCEPTION")
 _WITHOUT_SQL = ("NULL", "GET", "FETCH", "MOVE", "CLOSE", "CALL")
-_NAMES = ("word", "quoted")
 _NEW_OBJECTS = ("EXTENSION", "FUNCTION", "AGGREGATE", "TYPE", "DOMAIN")
 #: The types whose assignment casts differ from reading a value's text, with the cast that comes first.
 _ASSIGNMENT_CASTS = {
@@ -74,9 +73,9 @@ class _Rewriter:
         #: Each edit has a range of the source and its replacement.
         self._edits: list[tuple[int, int, str]] = []
         self._cursors: dict[str, _Cursor] = {}
-        #: The names of the calls that stay in volatile code and that no statement has announced yet, by their offsets.
-        pairs = () if options.is_read_only else pairwise(self._tokens)
-        self._calls = {one.start: one.name for one, following in pairs if following.text == "(" and one.kind in _NAMES}
+        self._announcer = Announcer(source, () if options.is_read_only else self._tokens)
+        #: The expressions that the current statement evaluates one after the other, each with a view of its own.
+        self._expressions: list[Sequence[Token]] = []
         #: An earlier statement may have changed the schema, which the mirror that runs the code then lacks.
         self._may_be_stale = False
         #: An earlier statement has created a function or a type, so that any call or cast may need the session.
@@ -138,8 +137,7 @@ class _Rewriter:
 
     def _replace(self, tokens: Sequence[Token], text: str) -> None:
         self._edits.append((tokens[0].start, tokens[-1].end, text))
-        for token in tokens:
-            self._calls.pop(token.start, None)
+        self._announcer.forget(tokens)
 
     def _insert(self, offset: int, text: str) -> None:
         self._edits.append((offset, offset, text))
@@ -156,17 +154,23 @@ class _Rewriter:
         text, values = mark_variables(sql, list(tokenize(sql)), names)
         return write_request(self._options._replace(use=use, max_rows=max_rows), quote_literal(text), values)
 
-    def _write_announcement(self, start: int) -> str:
+    def _write_announcement(self, start: int, *, is_declaration: bool = False) -> str:
         """Return the condition that announces the statement with the tokens from `start` on, if it has calls."""
-        tokens = self._tokens[start : self._at]
-        names = sorted({self._calls.pop(token.start) for token in tokens if token.start in self._calls})
-        if not names:
-            return ""
-        line = self._source.count("\n", 0, tokens[0].start) + 1
-        array = f"ARRAY[{', '.join(map(quote_literal, names))}]::pg_catalog.name[]"
-        token = f"pg_catalog.concat('{line} ', pg_catalog.gen_random_uuid())"
-        call = f"pg_catalog.mirror_set_config('endpoint.statement', {token}, true)"
-        return f"pg_catalog.mirror_has_stable({array}) AND {call} IS NULL"
+        tokens, announcer = self._tokens[start : self._at], self._announcer
+        is_whole = len(self._expressions) < 2
+        if not is_whole and any(len(announcer.list_names(one)) > 1 for one in self._expressions):
+            for expression in filter(_is_plain_value, self._expressions):
+                if condition := announcer.write(tokens[0], expression, is_whole=True):
+                    self._surround(expression, condition)
+        condition = announcer.write(tokens[0], tokens, is_whole=is_whole, is_declaration=is_declaration)
+        announcer.forget(tokens)
+        return condition
+
+    def _surround(self, expression: Sequence[Token], condition: str) -> None:
+        """Announce an expression that no statement can precede."""
+        self._insert(expression[0].start, f" pg_catalog.mirror_after({condition}, ")
+        self._insert(expression[-1].end, ") ")
+        self._announcer.forget(expression)
 
     def _announce(self, offset: int, condition: str, position: int | None = None) -> None:
         """Insert an announcement, as the edit at `position` if it must precede others at the same offset."""
@@ -180,6 +184,7 @@ class _Rewriter:
         return self._write_request("value", f"SELECT {text}", names) if self._uses_session(expression) else text
 
     def _rewrite_text(self, expression: Sequence[Token], names: Names, cast: str = "") -> None:
+        self._expressions.append(expression)
         if self._uses_session(expression):
             self._replace(expression, f" {self._write_text(expression, names)}{cast} ")
 
@@ -191,6 +196,7 @@ class _Rewriter:
         if type_name is None or not self._uses_session(expression):
             self._rewrite_text(expression, names)
             return
+        self._expressions.append(expression)
         select = "SELECT " if len(split_tokens(expression, "FROM")) > 1 else ""
         sql = f"SELECT ({select}{self._get_text(expression)})::{type_name}"
         self._replace(expression, f" {self._write_request('value', sql, names)} ")
@@ -209,6 +215,7 @@ class _Rewriter:
         return f"{name}.value"
 
     def _rewrite_value(self, expression: Sequence[Token], names: Names) -> None:
+        self._expressions.append(expression)
         if self._uses_session(expression):
             self._replace(expression, f" {self._write_value(expression, names)} ")
 
@@ -225,6 +232,8 @@ class _Rewriter:
         text, *using = split_tokens(tokens[1:], "USING")
         arguments = split_tokens(using[0], ",") if using else []
         values = [self._write_value(argument, names) for argument in arguments]
+        # These become the arguments of one call, which can't announce them one by one.
+        self._expressions += [() for one in (text, *arguments) if self._announcer.list_names(one)]
         # The code evaluates the arguments a second time if it keeps its USING clause.
         may_stay = not (self._has_new_objects or any(token.text == "(" for one in arguments for token in one))
         options = self._options._replace(use="first" if target else use, is_dynamic=True, may_stay=may_stay)
@@ -295,7 +304,8 @@ class _Rewriter:
             self._read_cursor(name, declaration)
         elif start := next((at + 1 for at, word in enumerate(words) if word in ("=", "DEFAULT")), 0):
             self._rewrite_assigned(declaration[start:], names, declaration[words[0] == "CONSTANT" :])
-            if condition := self._write_announcement(first):
+            self._expressions = []
+            if condition := self._write_announcement(first, is_declaration=True):
                 self._insert(name.start, f" mirror_{name.start} pg_catalog.bool := {condition}; ")
         return names.add(name.name)
 
@@ -320,10 +330,11 @@ class _Rewriter:
     # -- statements ---------------------------------------------------------------------------------------------
 
     def _read_statements(self, names: Names) -> None:
-        outer = self._declarations, self._preparations
+        outer = self._declarations, self._preparations, self._expressions
         while self._peek() not in _LIST_ENDS:
             self._declarations = []
             self._preparations = []
+            self._expressions = []
             first = self._tokens[self._at]
             position, inner_names = len(self._edits), self._read_label(names)
             start = self._at
@@ -335,7 +346,7 @@ class _Rewriter:
                 opening = f" DECLARE {' '.join(self._declarations)} BEGIN {' '.join(self._preparations)} "
                 self._insert(first.start, opening)
                 self._insert(last.end, " END;")
-        self._declarations, self._preparations = outer
+        self._declarations, self._preparations, self._expressions = outer
 
     def _read_statement(self, names: Names) -> None:
         """Read a statement, at least up to its last embedded SQL."""
@@ -347,6 +358,7 @@ class _Rewriter:
                 self._read_until("=", "[")
             self._take()
             self._rewrite_value(self._read_until(";"), names)
+            self._expressions = []  # The subscripts and the value are one expression.
             return
         match self._peek():
             case "DECLARE" | "BEGIN":
@@ -398,11 +410,7 @@ class _Rewriter:
         start, repeated = self._at, ""
         if self._accept("WHILE"):
             self._read_condition(names, "LOOP")
-            calls = {
-                one.start: self._calls[one.start] for one in self._tokens[start : self._at] if one.start in self._calls
-            }
-            repeated = self._write_announcement(start)
-            self._calls |= calls
+            repeated = self._announcer.write(self._tokens[start], self._tokens[start : self._at], is_whole=True)
         elif self._accept("FOREACH"):
             self._read_until("ARRAY")
             self._take()
@@ -465,6 +473,13 @@ def _remove_into(tokens: Sequence[Token]) -> tuple[Sequence[Token], Sequence[Tok
     while words[end] in (",", "."):
         end += 2
     return [*tokens[:start], *tokens[end:]], tokens[start:end]
+
+
+def _is_plain_value(expression: Sequence[Token]) -> bool:
+    """Return False for an expression with a label or the clauses of a query, which can't be an argument."""
+    words = ("FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "OFFSET", "FETCH", "AS", "DISTINCT", ",")
+    has_label = len(expression) > 1 and expression[-2].text == ")" and expression[-1].kind in ("word", "quoted")
+    return not has_label and all(len(split_tokens(expression, word)) == 1 for word in words)
 
 
 def _split_arguments(call: Sequence[Token]) -> list[list[Token]]:

@@ -104,8 +104,8 @@ BEGIN
         GET DIAGNOSTICS call_stack = PG_CONTEXT;
         call_stack := pg_catalog.concat(pg_catalog.current_setting('endpoint.statement', true), E'\n', call_stack);
     END IF;
-    reply := pg_catalog.mirror_call(
-        VARIADIC ARRAY['run', options, sql, pg_catalog.mirror_export_settings(), call_stack] || variables);
+    reply := pg_catalog.mirror_call(VARIADIC ARRAY['run', options, sql, pg_catalog.mirror_export_settings(), call_stack,
+        pg_catalog.current_setting('endpoint.views', true)] || variables);
     IF reply->1 <> '{}' THEN
         PERFORM pg_catalog.set_config(key, value->>0, NOT (value->1)::bool) FROM pg_catalog.jsonb_each(reply->1);
     END IF;
@@ -120,6 +120,39 @@ BEGIN
     RETURN EXISTS (SELECT FROM pg_proc WHERE proname = ANY (names) AND provolatile = 's'
         AND pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (12, 13));
 END $$;
+
+-- A statement that also calls a volatile function keeps its view while that function writes. A body without
+-- parentheses that needed no rewriting neither writes nor calls anything.
+CREATE FUNCTION mirror_has_both(names name[]) RETURNS bool IMMUTABLE SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN mirror_has_stable(names) AND EXISTS (SELECT FROM pg_proc WHERE proname = ANY (names) AND provolatile = 'v'
+        AND pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (12, 13) AND (prosrc = '' OR prosrc LIKE '%(%'));
+END $$;
+
+-- endpoint.views has a line for each running function, the outermost first. Unless that is empty, it has a token, and
+-- the line and the frame of the function's last such statement.
+CREATE FUNCTION mirror_hold_view(line int, is_held bool) RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    held text := coalesce(pg_catalog.current_setting('endpoint.views', true), '');
+    call_stack text;
+    frames text[] := '{}';
+    frame text;
+BEGIN
+    IF held = '' AND NOT is_held THEN RETURN false; END IF;
+    GET DIAGNOSTICS call_stack = PG_CONTEXT;
+    FOREACH frame IN ARRAY pg_catalog.string_to_array(call_stack, E'\n') LOOP
+        IF frame ~ '^(?:PL/pgSQL|SQL) function (?!.?mirror_)' THEN frames := frames || frame; END IF;
+    END LOOP;
+    held := pg_catalog.array_to_string((pg_catalog.string_to_array(held, E'\n')
+        || pg_catalog.array_fill(''::text, ARRAY[pg_catalog.cardinality(frames)]))[:pg_catalog.cardinality(frames) - 1]
+        || CASE WHEN is_held THEN pg_catalog.concat_ws(' ', pg_catalog.gen_random_uuid(), line, frames[1]) END, E'\n');
+    RETURN pg_catalog.mirror_set_config('endpoint.views', held, true) IS NULL;
+END $$;
+
+-- Evaluates an announcement, which is never true, and then a value. Unlike CASE, a call accepts set-returning functions.
+CREATE FUNCTION mirror_after(announcement bool, value anyelement) RETURNS anyelement LANGUAGE sql
+AS 'SELECT CASE WHEN $1 THEN NULL ELSE $2 END';
 
 CREATE FUNCTION mirror_query(sql text) RETURNS SETOF record LANGUAGE plpgsql AS $$
 BEGIN

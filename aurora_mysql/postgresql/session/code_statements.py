@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -43,9 +42,10 @@ from aurora_mysql.postgresql.session.code_variables import (
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.settings import ChangedSetting
 from aurora_mysql.postgresql.session.state import CommandSession
+from aurora_mysql.postgresql.session.statement_views import CodePosition
 from aurora_mysql.postgresql.statement import Outcome, Statement, change_write_context
 from aurora_mysql.postgresql.tree import SELECT, get_type
-from aurora_mysql.postgresql.write.with_writes import add_transition_tables
+from aurora_mysql.postgresql.write.with_writes import add_transition_tables, find_query
 from aurora_mysql.sql.access.privileges import accounts_of
 from aurora_mysql.sql.access.visibility import Visibility
 
@@ -95,7 +95,7 @@ async def run_for_code(
     encoded_options: str,
     sql: str | None,
     settings: str,
-    call_stack: str,
+    position: CodePosition,
     values: Sequence[str | None],
 ) -> str:
     """Answer a call of mirror_run(). The code can make up a request, which may then do only what EXECUTE could."""
@@ -119,18 +119,19 @@ async def run_for_code(
         needs_session(list(tokenize(one)), session.database.session_names) for one in statements
     ):
         return json.dumps([pin_clock(sql), _register_settings(statements, inherited)])
-    if call_stack:
+    if any(position):
         await session.transaction.enter_engine()
-    views = nullcontext() if options.use == "more" else session.code_views.enter(session, call_stack)
-    async with views as view, session.mirrors.enter_code(inherited, definer):
-        if options.use == "more":
-            reply = await read_cursor(session, sql, options.max_rows)
-        else:
-            result, is_bound = None, definer is not None
-            with change_write_context(session, view=view):
-                for text in statements:
-                    result = await _run_statement(session, owner, options, text, variables, is_bound=is_bound)
-            reply = "SELECT WHERE false" if result is None else await _write_reply(session, options, result)
+    if options.use == "more":
+        with session.code_views.protect():
+            async with session.mirrors.enter_code(inherited, definer):
+                reply = await read_cursor(session, sql, options.max_rows)
+                return json.dumps([reply, session.mirrors.take_changed_settings()], ensure_ascii=False)
+    async with session.code_views.enter(session, position) as view, session.mirrors.enter_code(inherited, definer):
+        result, is_bound = None, definer is not None
+        with change_write_context(session, view=view):
+            for text in statements:
+                result = await _run_statement(session, owner, options, text, variables, is_bound=is_bound)
+        reply = "SELECT WHERE false" if result is None else await _write_reply(session, options, result)
         return json.dumps([reply, session.mirrors.take_changed_settings()], ensure_ascii=False)
 
 
@@ -215,6 +216,9 @@ async def _bind(session: CommandSession, options: Options, sql: str, variables: 
             sql = await inline_variables(session, sql, sql[start:], variables, options.conflict)
     elif keyword in ("CALL", "EXPLAIN") and options.is_dynamic:
         return bind_parameters(sql, type_names)
+    elif keyword == "EXPLAIN" and (at := find_query(tokens := list(tokenize(sql)))):
+        template = await _resolve(session, sql[tokens[at].start :], type_names, options)
+        return template._replace(sql=sql[: tokens[at].start] + template.sql)
     return Template(VARIABLE.sub(lambda match: match[2], sql), ())
 
 

@@ -14,6 +14,7 @@ from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_nam
 from aurora_mysql.postgresql.session.code_statements import run_for_code
 from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.state import CommandSession
+from aurora_mysql.postgresql.session.statement_views import CodePosition
 from aurora_mysql.sql.access.visibility import Visibility
 
 _ADVISORY = re.compile(r"pg_(?P<try>try_)?advisory_(?P<xact>xact_)?(?P<verb>lock|unlock)(?P<shared>_shared)?")
@@ -58,8 +59,10 @@ async def _answer_call(session: CommandSession, name: str, arguments: Sequence[s
             transaction.require_writer("NOTIFY")
             transaction.notifications.add("NOTIFY", channel or "", payload or "")
             return ""
-        case "run", str(options), sql, str(settings), str(call_stack), *values:
-            return await run_for_code(session, options, sql, settings, call_stack, values)
+        case "run", str(options), sql, str(settings), str(call_stack), held_views, *values:
+            return await run_for_code(
+                session, options, sql, settings, CodePosition(call_stack, held_views or ""), values
+            )
         case "refuse", str(feature):
             raise unsupported(feature)
         case ("pg_advisory_unlock_all",):

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from itertools import dropwhile
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.statement_view import StatementView
+from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.callbacks import list_frames
 from aurora_mysql.postgresql.rows.query_plan import QueryPlan
@@ -16,6 +17,9 @@ from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, change_write_context
 from aurora_mysql.postgresql.write.insert import InsertPlan
 from aurora_mysql.util.closing_stream import ClosingStream
+
+#: This is more than the mirror's stack can hold.
+_MAX_FRAMES = 4000
 
 
 async def run_in_view(session: Session, entry: CachedStatement, run: Callable[[], Awaitable[Outcome]]) -> Outcome:
@@ -78,47 +82,97 @@ class _SharedView(NamedTuple):
     view: StatementView
 
 
+class CodePosition(NamedTuple):
+    """A request comes from this place in the code. See `mirror/code.sql`.
+
+    Attributes:
+        call_stack: empty unless the function can't write. Its first line is the token of the last announcement.
+        held_views: the lines of the setting endpoint.views.
+    """
+
+    call_stack: str
+    held_views: str
+
+
 class CodeViews:
     """Chooses the view for the requests of a session's code.
 
     A STABLE function uses the view of the statement that calls it. If volatile code runs that statement in the mirror,
-    the session never sees it, so its view lasts from its first request until one of another statement.
+    the session never sees it, so its view lasts from its first request until one of another statement. If the statement
+    also calls volatile functions, it holds its view, and each of their requests says so.
     """
 
     def __init__(self) -> None:
         self._shared: _SharedView | None = None
+        self._held: dict[str, StatementView] = {}
 
     @asynccontextmanager
-    async def enter(self, session: Session, call_stack: str) -> AsyncIterator[StatementView | None]:
-        """Yield the view for a request, or None if it needs a new one. Only a function that can't write has a stack."""
-        token, _, call_stack = call_stack.partition("\n")
-        frames = (
-            _list_volatile_frames(call_stack, (await session.database.refresh(session.ctx)).added) if call_stack else []
-        )
-        if not frames:
-            if not call_stack:
-                self.close()
-            yield session.write_context.view if call_stack else None
-            return
-        shared, tx = self._shared, session.ctx.transaction
-        if shared is None or shared[:2] != (token, frames) or shared.view.tx is not tx or shared.view.has_later_writes:
-            self.close()
-            if tx is None or f" line {token.partition(' ')[0]} " not in frames[0]:
-                yield None
-                return
-            shared = _SharedView(token, frames, StatementView(tx))
-            shared.view.pin()
-        self._shared = None  # The request's own code must not close it.
+    async def enter(self, session: Session, position: CodePosition) -> AsyncIterator[StatementView | None]:
+        """Yield the view for a request, or None if it needs a new one."""
+        token, _, call_stack = position.call_stack.partition("\n")
+        holders = position.held_views.split("\n") if position.held_views else []
+        self._hold(session, holders)
+        view = None
+        if not call_stack:
+            self._close_shared()
+        elif not (frames := _list_volatile_frames(call_stack, (await session.database.refresh(session.ctx)).added)):
+            view = session.write_context.view
+        elif len(frames) <= len(holders) and _is_holder(holder := holders[len(frames) - 1], frames[0]):
+            view = self._held.get(holder)
+        else:
+            view = self._share(session, token, frames)
+        with self.protect():
+            yield view
+
+    @contextmanager
+    def protect(self) -> Iterator[None]:
+        """Keep the views from the code that a request calls, which runs on another connection."""
+        outer, self._shared, self._held = (self._shared, self._held), None, {}
         try:
-            yield shared.view
+            yield
         finally:
             self.close()
-            self._shared = shared
+            self._shared, self._held = outer
 
-    def close(self) -> None:
+    def _hold(self, session: Session, holders: Sequence[str]) -> None:
+        """Open the views of the statements that have begun since the last request, and close those of ended ones."""
+        if len(holders) > _MAX_FRAMES:
+            raise PgError("54001", "stack depth limit exceeded")
+        tx = session.ctx.transaction
+        for holder in [one for one, view in self._held.items() if one not in holders or view.tx is not tx]:
+            self._held.pop(holder).close()
+        for holder in holders:
+            if holder and holder not in self._held and tx is not None:
+                self._held[holder] = StatementView(tx)
+                self._held[holder].pin()
+
+    def _share(self, session: Session, token: str, frames: list[str]) -> StatementView | None:
+        shared, tx = self._shared, session.ctx.transaction
+        if shared is None or shared[:2] != (token, frames) or shared.view.tx is not tx or shared.view.has_later_writes:
+            self._close_shared()
+            if tx is None or f" line {token.partition(' ')[0]} " not in frames[0]:
+                return None
+            shared = self._shared = _SharedView(token, frames, StatementView(tx))
+            shared.view.pin()
+        return shared.view
+
+    def _close_shared(self) -> None:
         shared, self._shared = self._shared, None
         if shared is not None:
             shared.view.close()
+
+    def close(self) -> None:
+        self._close_shared()
+        while self._held:
+            self._held.popitem()[1].close()
+
+
+def _is_holder(holder: str, frame: str) -> bool:
+    """Return True if a line of endpoint.views describes the statement that runs in `frame`."""
+    line, _, announced = holder.partition(" ")[2].partition(" ")
+    function, _, place = frame.rpartition(" line ")
+    is_same_line = place.endswith("variable initialization") if line == "0" else place.startswith(f"{line} at ")
+    return is_same_line and function == announced.rpartition(" line ")[0]
 
 
 def _list_volatile_frames(call_stack: str, added: Builtins) -> list[str]:

@@ -1,0 +1,63 @@
+"""Write the conditions with which volatile PL/pgSQL tells the session whose read view its STABLE functions use.
+
+The mirror's planner reduces each condition to false unless the functions have the volatility for which it matters.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from itertools import pairwise
+
+from aurora_mysql.postgresql.lexer import Token, quote_literal
+
+
+class Announcer:
+    """Follows the calls of a block that stay in the mirror."""
+
+    def __init__(self, source: str, tokens: Sequence[Token]) -> None:
+        self._line_ends = [at for at, character in enumerate(source) if character == "\n"]
+        #: The names of the calls that nothing has announced yet, by their offsets.
+        self._calls = {
+            one.start: one.name
+            for one, following in pairwise(tokens)
+            if following.text == "(" and one.kind in ("word", "quoted")
+        }
+        #: Line 0 has all names. It stands for the declarations, whose lines a call stack doesn't always tell.
+        self._by_line: dict[int, set[str]] = defaultdict(set, {0: set(self._calls.values())})
+        for offset, name in self._calls.items():
+            self._by_line[self._find_line(offset)].add(name)
+
+    def _find_line(self, offset: int) -> int:
+        return bisect_left(self._line_ends, offset) + 1
+
+    def list_names(self, tokens: Sequence[Token]) -> set[str]:
+        return {self._calls[token.start] for token in tokens if token.start in self._calls}
+
+    def forget(self, tokens: Sequence[Token]) -> None:
+        for token in tokens:
+            self._calls.pop(token.start, None)
+
+    def write(self, first: Token, tokens: Sequence[Token], *, is_whole: bool, is_declaration: bool = False) -> str:
+        """Return the condition, which is never true, for the calls in `tokens` of the statement that `first` begins.
+
+        If they are a `whole` expression or query, its view lasts while its volatile functions write.
+        """
+        if not (names := self.list_names(tokens)):
+            return ""
+        line = self._find_line(first.start)
+        token = f"pg_catalog.concat('{line} ', pg_catalog.gen_random_uuid())"
+        call = f"pg_catalog.mirror_set_config('endpoint.statement', {token}, true)"
+        condition = f"pg_catalog.mirror_has_stable({_write_array(names)}) AND {call} IS NULL"
+        # The session tells statements apart by their lines, so each one of a line must end the view of the others.
+        line = 0 if is_declaration else line
+        if len(neighbours := names | self._by_line[line]) < 2:
+            return condition
+        holds = f"pg_catalog.mirror_has_both({_write_array(names)})" if is_whole else "false"
+        needed = f"pg_catalog.mirror_has_both({_write_array(neighbours)})"
+        return f"{condition} OR {needed} AND pg_catalog.mirror_hold_view({line}, {holds})"
+
+
+def _write_array(names: Collection[str]) -> str:
+    return f"ARRAY[{', '.join(map(quote_literal, sorted(names)))}]::pg_catalog.name[]"
