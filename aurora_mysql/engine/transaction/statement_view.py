@@ -30,7 +30,7 @@ class StatementView:
     read view of its own. Without one, `lsn` is 0 and each read sees the newest commit.
     """
 
-    __slots__ = ("_mark", "_changed", "_nested_bounds", "_users", "id", "lsn", "position", "tx")
+    __slots__ = ("_changed", "_mark", "_nested_bounds", "_users", "id", "lsn", "position", "tx")
 
     def __init__(self, tx: Transaction) -> None:
         self.tx, self._users = tx, 1
