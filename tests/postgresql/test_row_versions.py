@@ -176,6 +176,43 @@ SCENARIOS = {
         A COMMIT
         B
         C""",
+    "queries wait for an access exclusive lock": """
+        A BEGIN; LOCK t; UPDATE t SET v = v + 1
+        B BEGIN; LOCK t IN ACCESS SHARE MODE NOWAIT
+        B ROLLBACK
+        B SELECT v FROM t WHERE id = 1 ...
+        C SELECT sum(v) OVER () FROM t ...
+        A ALTER TABLE c ADD w int; COMMIT
+        B
+        C
+        A BEGIN; SAVEPOINT s; LOCK t IN ACCESS EXCLUSIVE MODE
+        B SELECT v FROM t WHERE id = 1 ...
+        A ROLLBACK TO s
+        B
+        A LOCK t; ALTER TABLE t ADD w int DEFAULT 5
+        B SELECT * FROM t WHERE id = 1 ...
+        A COMMIT
+        B""",
+    "access exclusive locks wait for queries in turn": """
+        A BEGIN; SELECT v FROM t WHERE id = 1
+        B BEGIN; LOCK t NOWAIT
+        B ROLLBACK
+        B BEGIN; LOCK t ...
+        C BEGIN; LOCK t ...
+        A SELECT v FROM t WHERE id = 2; UPDATE t SET v = 0 WHERE id = 1; COMMIT
+        B
+        B UPDATE t SET v = v + 1; COMMIT
+        C
+        C SELECT sum(v) FROM t""",
+    "a stronger table lock goes ahead of those that wait": """
+        A BEGIN; LOCK t IN EXCLUSIVE MODE
+        B UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v ...
+        A LOCK t; UPDATE t SET v = 0; COMMIT
+        B
+        A BEGIN; SELECT v FROM t WHERE id = 1
+        B BEGIN; LOCK t ...
+        A LOCK t; COMMIT
+        B""",
     "share update exclusive conflicts with itself": """
         A BEGIN; LOCK t IN SHARE UPDATE EXCLUSIVE MODE
         C UPDATE t SET v = 0 WHERE id = 1

@@ -22,6 +22,15 @@ from aurora_mysql.sql.planning.statement_plans import MAX_REPLANS
 ENDING_KEYWORDS = ("COMMIT", "END", "ROLLBACK", "ABORT", "")
 
 
+class ChangedResultError(PgError):
+    """A schema change has given the statement `sql` other columns than the session has described."""
+
+    def __init__(self, sql: str) -> None:
+        # Drivers recognize the routine's name, and prepare the statement again.
+        super().__init__("0A000", "cached plan must not change result type", fields={"R": "RevalidateCachedQuery"})
+        self.sql = sql
+
+
 class Analyser:
     """Analyses statements for the session's current schema and settings."""
 
@@ -88,6 +97,5 @@ class Analyser:
         if entry.statement.fields is not prepared.fields and not prepared.has_result_of(
             self._prepared.describe(entry.statement)
         ):
-            # Drivers recognize the routine's name, and prepare the statement again.
-            raise PgError("0A000", "cached plan must not change result type", fields={"R": "RevalidateCachedQuery"})
+            raise ChangedResultError(prepared.sql)
         return entry

@@ -12,6 +12,7 @@ from aurora_mysql.postgresql.errors import PgError, protocol_violation, unsuppor
 from aurora_mysql.postgresql.lexer import split_statements
 from aurora_mysql.postgresql.messages import BINARY, TEXT, Reader, encode
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.session.analyser import ChangedResultError
 from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.recording import Recording, convert_exception
@@ -120,9 +121,20 @@ class MessageHandler:
         return statements or [(0, "")]
 
     async def _run_text(self, sql: str, *, is_last: bool) -> None:
-        session = self._session
         with self._record(sql) as recording:
             refuse_if_quarantined()
+            entry, portal = await self._start_text(sql, recording)
+            if portal.prepared.fields is not None:
+                self._client.send(messages.encode_row_description(portal.prepared.fields, portal.formats))
+            completion = await self._send_rows(portal, 0, recording)
+            if is_last and not self._transaction.is_block:
+                await self._transaction.commit()
+            self._client.send(completion)
+            self.on_executed(entry, None)
+
+    async def _start_text(self, sql: str, recording: Recording) -> tuple[CachedStatement, Portal]:
+        session = self._session
+        while True:
             entry, params = await session.look_up_text(sql)
             params = await pin_parameters(session.mirror, entry.statement, params)
             prepared, recording.shape = session.prepared.describe(entry.statement), entry.shape
@@ -131,14 +143,14 @@ class MessageHandler:
                 formats = list(session.portals.get(entry.statement.tokens[-1].name, "cursor").formats)
             portal = Portal(prepared, params, formats, len(self._transaction.savepoints))
             await session.portals.add("", portal)
-            portal.start(await session.run(entry, params, portal.formats))
-            if prepared.fields is not None:
-                self._client.send(messages.encode_row_description(prepared.fields, portal.formats))
-            completion = await self._send_rows(portal, 0, recording)
-            if is_last and not self._transaction.is_block:
-                await self._transaction.commit()
-            self._client.send(completion)
-            self.on_executed(entry, None)
+            try:
+                portal.start(await session.run(entry, params, portal.formats))
+            except ChangedResultError as error:
+                # The statement has waited for a schema change, and the client doesn't know its columns yet.
+                if error.sql != entry.statement.sql or entry.statement.tree is None:
+                    raise
+            else:
+                return entry, portal
 
     async def _parse(self, reader: Reader) -> None:
         name, sql, declared_types = reader.read_name(), reader.read_string(), reader.read_ints(4)

@@ -15,8 +15,7 @@ from tests.postgresql.concurrent.schemas import LAST_ID, TABLES, Schema
 from tests.postgresql.concurrent.script import LEVELS
 
 _ROW_LOCKS = ("UPDATE", "UPDATE", "NO KEY UPDATE", "SHARE", "KEY SHARE")
-#: ACCESS EXCLUSIVE is missing, because the endpoint's LOCK TABLE never blocks plain queries.
-_TABLE_LOCKS = ("EXCLUSIVE", "EXCLUSIVE", "SHARE", "SHARE ROW EXCLUSIVE", "ROW EXCLUSIVE", "ROW SHARE")
+_TABLE_LOCKS = ("EXCLUSIVE", "ACCESS EXCLUSIVE", "SHARE", "SHARE ROW EXCLUSIVE", "ROW EXCLUSIVE", "ROW SHARE")
 
 
 class Generator:
