@@ -27,6 +27,12 @@ WAITS = """
     B UPDATE t SET v = nextval('s') WHERE id > 0 RETURNING *...
     A COMMIT
     B
+    A INSERT INTO t VALUES (3, 0), (4, 0)
+    A BEGIN; UPDATE t SET v = 5 WHERE id = 3
+    B UPDATE t SET v = CASE WHEN id > 1 THEN nextval('s') END WHERE id > 0 RETURNING *...
+    A SELECT nextval('s') FROM t WHERE id = 4 FOR UPDATE NOWAIT
+    A COMMIT
+    B
 """
 
 
@@ -45,6 +51,10 @@ def test_a_plain_nextval_has_the_values_and_errors_of_postgresql(pg, oracle):
         UPDATE t SET c = nextval('down') WHERE id > 0; SELECT currval('down'), setval('s', 2147483646);
         UPDATE t SET b = nextval('s') WHERE id > 0; SELECT currval('s');
         UPDATE t SET b = nextval('t_id_seq'), c = nextval('missing') WHERE id > 0; SELECT currval('t_id_seq');
+        UPDATE t SET c = id + nextval('s') * 2, d = 'n' || lpad(nextval('s')::text, 12, '0') WHERE id > 0 RETURNING *;
+        UPDATE t SET c = nextval('s') + 1, b = nextval('s') / (id - 2) / 2 WHERE id > 0; SELECT currval('s');
+        UPDATE t SET c = nextval('s') + NULL::bigint WHERE id > 1; UPDATE t SET c = nextval('s') + 1 / 0 WHERE id > 0;
+        UPDATE t SET c = coalesce(c, nextval('s')) WHERE id > 0 RETURNING *; SELECT currval('s');
         DO $$ DECLARE name regclass := 's'; BEGIN UPDATE t SET c = nextval(name) WHERE id > 0; END $$;
         BEGIN READ ONLY; UPDATE t SET c = nextval('s') WHERE id > 0; END;
         INSERT INTO t (id) VALUES (1), (2) ON CONFLICT (id) DO UPDATE SET c = nextval('s') RETURNING *, currval('s');

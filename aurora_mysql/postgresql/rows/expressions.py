@@ -137,6 +137,10 @@ class Expressions:
         except (NeedsDuckDB, RecursionError):
             self._parts = None
 
+    @property
+    def needs_mirror(self) -> bool:
+        return self._parts is None
+
     @cached_property
     def _evaluator(self) -> Evaluator:
         return Evaluator(self._statement, self._nodes)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 
 from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.transaction.locking import lock_table
@@ -71,8 +73,9 @@ class ChangePlan:
         # A row takes a sequence's value before a wait for its lock, and again afterwards. Numbering a whole table or
         # the rows of a join stays a batch, since only the gaps between the values could differ.
         takes_values = any(one.sequences for one in steps) and tree["jointree"]["quals"] and len(tree["rtable"]) == 1
-        has_order = bool(conditions or self._initial_queries or takes_values) or needs_row_order(steps)
-        self._is_row_wise = has_order or bool(self._event.select("BEFORE", is_row=True))
+        is_observed = bool(conditions or self._initial_queries) or needs_row_order(steps)
+        has_order, has_triggers = is_observed or bool(takes_values), bool(self._event.select("BEFORE", is_row=True))
+        self._is_row_wise = has_order or has_triggers
         # A value must not fail for a row that a later condition rejects.
         self._late = [
             at
@@ -87,6 +90,10 @@ class ChangePlan:
         self._conditions = [RowExpressions(scope, [one], columns.readers) for one in conditions]
         items = assignments.order_items(dict(zip(self._late, late, strict=True))) if has_order else []
         self._late_values = RowValues(scope, items, columns.readers)
+        # If only a wait could tell, the mirror computes the values of all rows before that wait in one request.
+        is_batch = not (is_observed or has_triggers or tree["hasSubLinks"]) and len(items) == len(late)
+        is_batch &= self._late_values.needs_mirror
+        self._batch_values = Expressions(scope, late, columns.readers) if is_batch else None
         self._returning = plan_returning(scope, returned, columns.readers, is_row_wise=has_order)
         self._values_start = self._width + len(columns.nodes)
         early, reads_other_rows = [nodes[at] for at in self._early], tree["hasSubLinks"] or len(tree["rtable"]) > 1
@@ -128,8 +135,11 @@ class ChangePlan:
         count, deleted = 0, RowCollector(tx.engine)
         async for encoded in read_batches(found.matches):
             batch = list(encoded)
-            for match, early in zip(batch, await self._compute_early(execution, batch), strict=True):
-                if (row := await self._change_row(run, found, match, early)) is not None:
+            for at, early in enumerate(await self._compute_early(execution, batch)):
+                if self._batch_values is not None and not run.late:
+                    locked = await self._finder.lock_unchanged(tx, found, islice(batch, at, None))
+                    run.late += await self._batch_values.evaluate(execution.session, execution.params, locked)
+                if (row := await self._change_row(run, found, batch[at], early)) is not None:
                     count += 1
                     if self._command == "DELETE" and target.is_referenced:
                         await deleted.add([row])
@@ -185,7 +195,7 @@ class ChangePlan:
             run.initial = await compute_initial_values(
                 execution.session, self._statement, self._initial_queries, execution.params
             )
-        late, defaults = await self._late_values.evaluate(execution, match)
+        late, defaults = (run.late.popleft(), {}) if run.late else await self._late_values.evaluate(execution, match)
         texts = dict(zip([*self._early, *self._late], [*early, *late], strict=True)) | run.initial
         return [texts[at] for at in range(len(texts))], defaults
 
@@ -245,6 +255,8 @@ class _Run:
     events: EventRun
     returned: ReturnedRows | None
     initial: dict[int, str | None] = field(default_factory=dict)
+    #: The late values of the next rows, which are locked and unchanged.
+    late: deque[Texts] = field(default_factory=deque)
 
 
 def _is_constant(scope: Scope, node: Node) -> bool:

@@ -6,7 +6,7 @@ if that has another key. At REPEATABLE READ, this is a serialization failure.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import aclosing
 from functools import cached_property
 from typing import NamedTuple
@@ -30,7 +30,7 @@ from aurora_mysql.postgresql.query.runner import Query
 from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Session, get_view
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import SKIP_LOCKED, Node
 from aurora_mysql.postgresql.write.recheck import Recheck
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.postgresql.write.versions import lock_newest, may_have_changed
@@ -76,6 +76,16 @@ class MatchFinder:
         if newest is None or newest == old:
             return newest and match
         return next(iter(await self._recheck.evaluate(session, params, [(match, newest)])), None)
+
+    async def lock_unchanged(self, tx: Transaction, found: Found, matches: Iterable[Row]) -> list[Row]:
+        """Lock and return the first matches, up to one whose row has changed or would need a wait."""
+        table, locked = self._target.table, list[Row]()
+        for match in matches:
+            old = match[: len(table.columns)]
+            if await lock_newest(tx, table, old, found.seen_lsn, self._mode, SKIP_LOCKED) != old:
+                break
+            locked.append(match)
+        return locked
 
     async def find_and_lock(self, session: Session, tx: Transaction, params: Parameters) -> WriteInput:
         """Return one match for each row, in its newest version."""

@@ -1,57 +1,80 @@
-"""Answer a row's plain calls of nextval() in the session, since the mirror would only pass each of them back."""
+"""Answer a row's calls of nextval() in the session, since the mirror would only pass each of them back."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import itemgetter
 from typing import NamedTuple
 
-from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.query.runner import use_mirror
-from aurora_mysql.postgresql.rows.expressions import QueryScope, Texts
+from aurora_mysql.postgresql.rows.expressions import Expressions, QueryScope, Readers, Texts
 from aurora_mysql.postgresql.tree import CLIENT_PARAM, Node
-from aurora_mysql.postgresql.write.row_expressions import Execution
-from aurora_mysql.postgresql.write.row_order import REGCLASS, read_relation_oid
+from aurora_mysql.postgresql.write.row_expressions import Execution, make_column
+from aurora_mysql.postgresql.write.row_order import REGCLASS, find_calls, read_relation_oid
 from aurora_mysql.redo.record import Row
 
-#: The name and the width in bits of the type that each cast returns.
-_INTEGER_CASTS = {"int2": ("smallint", 16), "int4": ("integer", 32)}
+#: The column that stands for the result of a call. No range table entry or other input has its index.
+_RESULT = -3, 1
 
 
 class _Call(NamedTuple):
-    """`argument` is a constant or a parameter. The other fields describe the type to which the value is cast."""
+    """`argument` is a constant or a parameter. `outer` is the expression around the call, if there is one."""
 
     argument: Node
-    type_name: str = "bigint"
-    bits: int = 64
+    outer: Expressions | None
 
 
-def _match_call(scope: QueryScope, node: Node) -> _Call | None:
-    def name_function(call: Node) -> str:
-        function = scope.builtins.functions.get(call.get("funcid", 0))
-        return "" if function is None else function.name
+def _split_call(scope: QueryScope, node: Node) -> tuple[Node, Node] | None:
+    """Return the argument of nextval(), and the expression with a column in place of that call.
 
-    if cast := _INTEGER_CASTS.get(name_function(node)):
-        node = node["args"][0]
-    if name_function(node) != "nextval":
+    Returns None unless the call is always made, and before anything that could fail.
+    """
+    if node["node"] in ("RELABELTYPE", "COERCEVIAIO"):
+        inner = _split_call(scope, node["arg"])
+        return inner and (inner[0], {**node, "arg": inner[1]})
+    function = scope.builtins.functions.get(node.get("funcid") or node.get("opfuncid") or 0)
+    # PostgreSQL may inline a user's function, and drop its argument.
+    if node["node"] not in ("FUNCEXPR", "OPEXPR") or function is None or "." in function.name:
         return None
-    (argument,) = node["args"]
-    is_parameter = argument.get("paramkind") == CLIENT_PARAM and argument["paramtype"] == REGCLASS
-    if not (is_parameter or read_relation_oid(argument)):
+    arguments = list(node["args"] or ())
+    if function.name == "nextval":
+        (argument,) = arguments
+        is_parameter = argument.get("paramkind") == CLIENT_PARAM and argument["paramtype"] == REGCLASS
+        return (argument, make_column(*_RESULT, types.INT8)) if is_parameter or read_relation_oid(argument) else None
+    places = [at for at, argument in enumerate(arguments) if not _is_plain(argument)]
+    if len(places) != 1 or (inner := _split_call(scope, arguments[places[0]])) is None:
         return None
-    return _Call(argument) if cast is None else _Call(argument, *cast)
+    argument, arguments[places[0]] = inner
+    return argument, {**node, "args": arguments}
+
+
+def _is_plain(node: Node) -> bool:
+    """Return True for a column or a constant. Beside NULL, which a parameter may be too, PostgreSQL drops the call."""
+    if node["node"] == "RELABELTYPE":
+        return _is_plain(node["arg"])
+    return bool(node["node"] == "VAR" or (node["node"] == "CONST" and not node["constisnull"]))
 
 
 class NextValues:
-    """A list of expressions that are all plain calls of nextval()."""
+    """A list of expressions that each begin with a call of nextval(), and have no other call that counts."""
 
     def __init__(self, calls: Sequence[_Call]) -> None:
         self._calls = calls
+        self.needs_mirror = any(call.outer is not None and call.outer.needs_mirror for call in calls)
 
     @classmethod
-    def try_build(cls, scope: QueryScope, nodes: Sequence[Node]) -> NextValues | None:
+    def try_build(cls, scope: QueryScope, nodes: Sequence[Node], readers: Readers | None) -> NextValues | None:
         """Return None if there is any other expression, because a constant that fails must do so before the calls."""
-        calls = [call for node in nodes if (call := _match_call(scope, node)) is not None]
-        return cls(calls) if len(calls) == len(nodes) else None
+        parts = [part for node in nodes if (part := _split_call(scope, node)) and not find_calls(scope, part[1])]
+        if len(parts) < len(nodes):
+            return None
+        readers = {**(readers or {}), _RESULT: itemgetter(-1)}
+        calls = [
+            _Call(argument, None if outer["node"] == "VAR" else Expressions(scope, [outer], readers))
+            for argument, outer in parts
+        ]
+        return cls(calls)
 
     async def evaluate(self, execution: Execution, row: Row) -> Texts:
         if execution.time_slice.is_over():
@@ -61,8 +84,8 @@ class NextValues:
         assert caller is not None
         for call, oid in zip(self._calls, oids, strict=True):
             text = None if oid is None else await caller.answer("nextval", [oid])
-            if text is not None and not -(limit := 1 << (call.bits - 1)) <= int(text) < limit:
-                raise PgError("22003", f"{call.type_name} out of range")
+            if call.outer is not None:
+                ((text,),) = await call.outer.evaluate(execution.session, execution.params, [(*row, text)])
             texts.append(text)
         return texts
 

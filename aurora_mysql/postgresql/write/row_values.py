@@ -27,7 +27,15 @@ class RowValues:
                 self._steps += [one for one in members if isinstance(one, ColumnCodec)]
             else:
                 nodes = [one for one in members if isinstance(one, dict)]
-                self._steps.append(NextValues.try_build(scope, nodes) or RowExpressions(scope, nodes, readers))
+                self._steps.append(NextValues.try_build(scope, nodes, readers) or RowExpressions(scope, nodes, readers))
+
+    @property
+    def needs_mirror(self) -> bool:
+        """True if the expressions take a request to the mirror for each row."""
+        return any(
+            isinstance(step, RowExpressions) or (isinstance(step, NextValues) and step.needs_mirror)
+            for step in self._steps
+        )
 
     async def evaluate(self, execution: Execution, row: Row) -> tuple[Texts, dict[ColumnCodec, Value]]:
         """Return the texts of the expressions, and the defaults."""
