@@ -5,6 +5,7 @@ import pytest
 
 from tests.support.postgresql import WARM_EXECUTIONS
 from tests.support.postgresql_scenarios import parametrize_scenarios, run_scenario
+from tests.support.postgresql_scripts import run_statement
 
 SETUP = """
     CREATE TABLE p (id int PRIMARY KEY, n int);
@@ -59,6 +60,38 @@ SCENARIOS = {
         A BEGIN; UPDATE p SET n = 1
         B SELECT id FROM p WHERE id = 1 FOR KEY SHARE NOWAIT""",
     ),
+    "an upsert lets new children in unless it assigns a key": (
+        f"{SETUP}; ALTER TABLE p ADD u int UNIQUE; UPDATE p SET u = id",
+        """
+        A BEGIN; INSERT INTO kept VALUES (1, 1); INSERT INTO p VALUES (7)
+        B BEGIN; INSERT INTO p VALUES (1), (2) ON CONFLICT (id) DO UPDATE SET n = 1
+        B INSERT INTO p VALUES (8, 0, 3) ON CONFLICT (u) DO UPDATE SET n = 1
+        B INSERT INTO p VALUES (4) ON CONFLICT (id) DO UPDATE SET u = 14
+        B INSERT INTO p VALUES (7) ON CONFLICT (id) DO UPDATE SET n = 1 ...
+        A COMMIT
+        B
+        C SELECT id FROM p ORDER BY id FOR KEY SHARE SKIP LOCKED
+        C SELECT id FROM p ORDER BY id FOR SHARE SKIP LOCKED
+        A SELECT id FROM p WHERE id = 5 FOR UPDATE NOWAIT
+        B SELECT id FROM p WHERE id = 5 FOR UPDATE
+        B INSERT INTO p VALUES (5) ON CONFLICT (id) DO UPDATE SET n = 1
+        C SELECT id FROM p ORDER BY id FOR KEY SHARE SKIP LOCKED""",
+    ),
+    "DO NOTHING keeps no lock after its wait": (
+        f"{SETUP}; ALTER TABLE p ADD u int UNIQUE",
+        """
+        A BEGIN; INSERT INTO p VALUES (7, 0, 7), (8, 0, 8); UPDATE p SET n = 1 WHERE id = 1
+        B BEGIN; INSERT INTO p VALUES (9), (7), (9), (1) ON CONFLICT DO NOTHING ...
+        C BEGIN; INSERT INTO p VALUES (10, 0, 8) ON CONFLICT DO NOTHING ...
+        A COMMIT
+        B
+        C
+        A SELECT id FROM p ORDER BY id FOR UPDATE NOWAIT
+        A DELETE FROM p WHERE id = 8; INSERT INTO p VALUES (10, 0, 8)
+        A INSERT INTO p VALUES (9) ...
+        B COMMIT
+        A""",
+    ),
 }
 
 
@@ -81,6 +114,35 @@ def test_warm_deletion_checks_a_key_before_a_deeper_action(pg):
     with pytest.raises(psycopg.errors.ForeignKeyViolation):
         pg.execute("DELETE FROM author WHERE id = 99")
     assert pg.execute("SELECT count(*) FROM note").fetchone() == (99 - WARM_EXECUTIONS,)
+
+
+def test_warm_writes_of_a_tree_leave_the_core_only_if_the_order_of_keys_matters(endpoint, database, pg, oracle):
+    setup = """
+        CREATE TABLE t (id int PRIMARY KEY, p int REFERENCES t ON UPDATE CASCADE ON DELETE SET NULL, n int);
+        CREATE INDEX ON t (p); INSERT INTO t VALUES (1, NULL), (2, 1), (3, 2), (4, 4), (5, 1)"""
+    row = "UPDATE t SET id = {}, p = {}, n = 1 WHERE id = {} RETURNING *"
+    rows = "UPDATE t SET id = id - {}, p = {} WHERE id > {} RETURNING *"
+    upsert = "INSERT INTO t VALUES ({2}, {1}) ON CONFLICT (id) DO UPDATE SET id = {0}, p = excluded.p RETURNING *"
+    native = [row.format(2, 5, 2), row.format(6, 6, 5), rows.format(0, 1, 1), upsert.format(2, 5, 2)]
+    others = [row.format(*values) for values in ((6, 1, 2), (6, 4, 4), (6, 5, 5), (6, 1, 4), (2, 9, 2))]
+    others += [upsert.format(6, 4, 4), upsert.format(6, 5, 5), rows.format(1, 1, 3)]
+    # The key of the first row passes to the second, which the third then references.
+    others.append("UPDATE t SET id = CASE id WHEN 3 THEN 9 WHEN 5 THEN 3 END, p = 3 WHERE id IN (3, 5) RETURNING *")
+
+    def run(connection, sql):
+        with connection.transaction(force_rollback=True):
+            result = run_statement(connection, sql)
+            return result, isinstance(result, str) or connection.execute("TABLE t ORDER BY id").fetchall()
+
+    for connection in (pg, oracle):
+        connection.execute(setup)
+    for sql in [*native, *others] * (WARM_EXECUTIONS + 1):
+        assert run(pg, sql) == run(oracle, sql), sql
+    counted = f"SELECT sum(native_count) FROM sys.statement_analysis WHERE db = '{database}' AND query LIKE '%RETURN%'"
+    ((before,),) = endpoint.cluster.query(counted)
+    for sql in native:
+        run(pg, sql)
+    assert endpoint.cluster.query(counted)[0][0] - before == len(native)
 
 
 def test_a_mysql_trigger_cascades_to_a_child_that_the_snapshot_lacks(endpoint, pg):

@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import Literal, TypedDict
 
+from aurora_mysql.core.types import LockMode
+
 TypeName = Literal[
     "bool", "int2", "int4", "int8", "numeric", "float4", "float8", "text", "bytea", "uuid", "date", "timestamp",
     "timestamptz", "json", "jsonb", "opaque",
@@ -28,6 +30,7 @@ class InsertedRows(TypedDict):
     defaults: list[list[int]]
     id: int | None
     arbiters: list[int]
+    conflict_mode: LockMode
     reads_tables: bool
 
 
@@ -43,3 +46,4 @@ class Description(TypedDict):
     columns: Sequence[ValueType]
     knows_zone: bool
     action: Action
+    depends_on_key_order: bool

@@ -37,7 +37,12 @@ MAX_BOUND_CHARS = 20_000
 
 
 def describe_command(
-    binding: Binding, programs: Sequence[RowProgram], columns: Sequence[native.ValueType], action: native.Action
+    binding: Binding,
+    programs: Sequence[RowProgram],
+    columns: Sequence[native.ValueType],
+    action: native.Action,
+    *,
+    depends_on_key_order: bool = False,
 ) -> str:
     """Return the description of a command of the core. Raises NeedsDuckDB if its programs need the mirror."""
     if UNREAD in binding.parameters or any(program.needs_python for program in programs):
@@ -47,6 +52,7 @@ def describe_command(
         "columns": columns,
         "knows_zone": binding.zone is not None,
         "action": action,
+        "depends_on_key_order": depends_on_key_order,
     }
     return json.dumps(description)
 

@@ -106,6 +106,7 @@ def build_insert(
         "defaults": defaults,
         "id": next((at for at, codec in enumerate(columns) if codec.column.auto_increment), None),
         "arbiters": list(map(target.claimed.index, arbiters)),
+        "conflict_mode": "S" if clause is None else clause.mode,
         "reads_tables": bool(program.tables),
     }
     on_conflict = builder.bind_conflict(clause) if clause is not None and clause.updates else None
@@ -142,8 +143,7 @@ class _Builder:
     def __init__(self, session: Session, target: Target) -> None:
         table = target.table
         runs_rules = has_rules(table) and target.scope.tree["commandType"] != DELETE
-        has_actions = not target.keys.timing.suits_core
-        if target.triggers or table.postgresql_triggers or table.postgresql.query or runs_rules or has_actions:
+        if target.triggers or table.postgresql_triggers or table.postgresql.query or runs_rules:
             raise NeedsDuckDB
         self._ctx, self._target, self.root = session.ctx, target, _start(target.scope)
         self._width = len(target.table.columns)
@@ -203,8 +203,9 @@ class _Builder:
         items = level.bind_all(list_targets(scope.tree, "returningList"))
         returning = self._compile_on_rows(Select(items=tuple(item.expr for item in items)), inputs)
         columns = [item.type.describe_result() for item in items]
+        programs, has_order = [program, returning, *(on_conflict or ())[:1]], self._target.keys.timing.has_order
         return _native.PostgresqlCommand(
-            describe_command(level.binding, [program, returning, *(on_conflict or ())[:1]], columns, action),
+            describe_command(level.binding, programs, columns, action, depends_on_key_order=has_order),
             program.native,
             plan.get_native(table, self._ctx),
             returning.native if items else None,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.catalog.model import Index
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.statement import Session, get_view
@@ -25,6 +26,8 @@ class OnConflict:
         self._target, self.arbiters, scope = target, _infer_arbiters(target, node), target.scope
         self.updates = bool(node["onConflictSet"])
         self.assignments = Assignments(target, node["onConflictSet"] or ())
+        #: The lock on a row that is in the way.
+        self.mode: LockMode = target.choose_lock_mode(self.assignments.positions) if self.updates else "S"
         self.event = target.describe_event("UPDATE", self.assignments.names) if self.updates else Event(target.table)
         excluded, where = scope.make_readers(node["exclRelIndex"], len(target.table.columns)), node["onConflictWhere"]
         self._conditions = [RowExpressions(scope, [where], excluded)] if where else []
@@ -41,7 +44,7 @@ class OnConflict:
         target, tx, (_, mark) = self._target, writer.tx, writer.tx.statement_mark()
         for index in self.arbiters:
             values = target.get_index_values(index, row)
-            found = await writer.run("claim", [(target.unique.index(index), int(not self.updates), *row)])
+            found = await writer.run("claim", [(target.unique.index(index), self.mode, *row)])
             if not found:
                 continue
             (existing,) = found

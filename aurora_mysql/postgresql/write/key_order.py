@@ -30,11 +30,14 @@ class _Step(NamedTuple):
 
 
 class KeyTiming(NamedTuple):
-    """Whether the keys must wait for the end of a write, and for the end of a larger statement that it is a part of."""
+    """Whether the keys must wait for the end of a write, and for the end of a larger statement that it is a part of.
+
+    With `has_order`, the core must decline the write if it reaches a child.
+    """
 
     waits: bool
     waits_as_part: bool
-    suits_core: bool
+    has_order: bool
 
 
 def choose_timing(scope: Scope, *, has_mysql_triggers: bool, calls_code: bool) -> KeyTiming:
@@ -56,12 +59,11 @@ def choose_timing(scope: Scope, *, has_mysql_triggers: bool, calls_code: bool) -
     # An AFTER trigger could supply a missing parent, but PostgreSQL's check precedes it.
     is_observed |= bool(table.foreign_keys and events - {"DELETE"}) and any(one.timing == "AFTER" for one in triggers)
     waits = is_observed or any(depends_on_order(catalog, table, changed) for changed in changes)
-    suits_core = not waits or not (
-        is_observed or any(depends_on_order(catalog, table, one, checks_first=one is None) for one in changes)
-    )
+    # Nothing observes a statement of the core, which fires no triggers and calls no code.
+    has_order = waits and any(depends_on_order(catalog, table, one, checks_first=one is None) for one in changes)
     # If a later part changes a new row's parent, PostgreSQL's check fails before the action can reach that row.
     effects = {find_effect(key, is_deletion=one) for key in table.foreign_keys for one in (False, True)}
-    return KeyTiming(waits, waits or acts or bool(events - {"DELETE"} and effects - {"CHECK"}), suits_core)
+    return KeyTiming(waits, waits or acts or bool(events - {"DELETE"} and effects - {"CHECK"}), has_order)
 
 
 def find_effect(key: ForeignKey, *, is_deletion: bool) -> Effect:

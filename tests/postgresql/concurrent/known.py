@@ -56,15 +56,6 @@ def has_stronger_lock(script: Script, before: list[Event], at: int) -> bool:
     # ON CONFLICT DO NOTHING also waits for a row that is only locked.
     if re.search(r"CONFLICT( \(\w+\))? DO NOTHING", script.steps[at].sql) and re.search("FOR .*UPDATE|take_", text):
         return True
-    # A warm ON CONFLICT DO NOTHING keeps the lock that it has waited for.
-    waited = [script.steps[event.at] for event in before if event.status == WAITS and event.at != at]
-    if any(one.session != script.steps[at].session and re.match("INSERT .* DO NOTHING", one.sql) for one in waited):
-        return True
-    # ON CONFLICT DO UPDATE locks its row as a change of the key would.
-    for child, parent in (match.groups() for match in map(_KEY.match, script.schema) if match):
-        writes_child = re.search(rf"INTO {child} (AS t )?\(id, p|UPDATE {child} SET (id|p)", text)
-        if writes_child and re.search(f"INTO {parent} .* DO UPDATE", text):
-            return True
     # A rollback to a savepoint doesn't weaken a lock that the transaction had before.
     if re.search(r"(?s)(LOCK TABLE|FOR (KEY )?SHARE).*(SAVEPOINT|EXCEPTION)|(SAVEPOINT|EXCEPTION).*LOCK TABLE", text):
         return True

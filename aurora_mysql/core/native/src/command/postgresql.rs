@@ -13,6 +13,7 @@ use crate::base::ids::TableId;
 use crate::context::panics::contain;
 use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, require};
 use crate::exec::machine::Program;
+use crate::locks::mode::Mode;
 use crate::postgresql::input::read_parameter;
 use crate::postgresql::messages::Binding;
 use crate::postgresql::output::append_row;
@@ -22,7 +23,7 @@ use crate::transaction::context::Context;
 use crate::values::{Row, Value};
 use crate::write::Writer;
 use crate::write::description::Plan;
-use crate::write::progress::Progress;
+use crate::write::progress::{Progress, Reach};
 
 #[derive(Deserialize)]
 pub struct Description {
@@ -31,6 +32,8 @@ pub struct Description {
     /// The programs have the session's time zone.
     knows_zone: bool,
     action: Action,
+    /// The order in which foreign keys act on children could change the result.
+    depends_on_key_order: bool,
 }
 
 #[derive(Deserialize)]
@@ -51,6 +54,8 @@ struct Insert {
     id: Option<usize>,
     /// The numbers of the unique indexes that ON CONFLICT refers to.
     arbiters: Vec<usize>,
+    /// The lock on a row that is in the way.
+    conflict_mode: Mode,
     /// The new rows depend on stored rows.
     reads_tables: bool,
 }
@@ -110,6 +115,12 @@ impl Command {
     /// Returns the rows for the client. `progress` has one element for the statement's writer, and one for DO UPDATE.
     fn run<'a>(&'a self, run: &mut Run<'a>, progress: &'a mut [Progress; 2]) -> Attempt<Vec<Row<'a>>> {
         let found = run.find(&self.program, &[])?;
+        if self.description.depends_on_key_order {
+            // Another written row could take the place of a changed key, or come to reference it.
+            let is_plain = found.len() == 1 || matches!(self.description.action, Action::Delete);
+            let reach = if is_plain { Reach::UnusedKeys } else { Reach::UnchangedKeys };
+            progress.iter_mut().for_each(|one| one.reach = reach);
+        }
         let (Some(plan), [own, on_conflict]) = (&self.write, progress) else { return Ok(found) };
         let mut writer = run.start_writer(plan, own);
         let written = match &self.description.action {
@@ -167,7 +178,8 @@ impl<'a> Run<'a> {
         for (&values, defaults) in rows.iter().zip(insert.defaults.iter().cycle()) {
             let new = complete(writer.build_numbered(values, defaults, insert.id))?;
             self.counts.last_id = new.generated_id.map(|id| (plan.table.identity.id, id)).or(self.counts.last_id);
-            match (complete(writer.find_arbiter_row(new.values, &insert.arbiters, updater.is_some()))?, &mut updater) {
+            match (complete(writer.find_arbiter_row(new.values, &insert.arbiters, insert.conflict_mode))?, &mut updater)
+            {
                 (None, _) => written.push(complete(writer.add(new, to_input(values))).map(|()| new.values)?),
                 (Some(old), Some((program, updater))) => {
                     require(written.iter().all(|row: &Row| row[..width] != old[..width]), Declined::Constraint)?;

@@ -134,6 +134,11 @@ impl LockManager {
         self.owners.get(&owner).map_or(0, |held| held.names.len())
     }
 
+    /// Returns whether the owner has a lock, and got it after `mark`.
+    pub fn is_held_since(&self, owner: OwnerId, name: &Name, mark: usize) -> bool {
+        self.locks.get(name).and_then(|lock| lock.get(owner)).is_some_and(|holding| holding.slot as usize >= mark)
+    }
+
     /// Releases one lock, if the owner got it after `mark`.
     pub fn release(&mut self, owner: OwnerId, name: &Name, mark: usize) {
         let holding = self.locks.get(name).and_then(|lock| lock.get(owner));

@@ -349,6 +349,18 @@ impl<'a> Context<'a> {
         release_row_locks(self.shared, self.owner, mark);
     }
 
+    /// Returns true if the core runs the statement by itself, and one of its attempts was the first to take a lock.
+    pub fn is_statement_lock(&self, name: &Name) -> bool {
+        let mark = self.transaction().statement.earlier_locks.filter(|_| !self.is_assisted);
+        mark.is_some_and(|mark| self.shared.latch().locks.is_held_since(self.owner.id, name, mark))
+    }
+
+    pub fn release_statement_lock(&self, name: &Name) {
+        if self.is_statement_lock(name) {
+            self.weaken(name, None);
+        }
+    }
+
     /// Returns false if a row is not the one that had its key before the statement waited for it.
     pub fn is_same_row(&self, table: TableId, key: &[u8]) -> bool {
         let is_same =

@@ -9,11 +9,12 @@ use bumpalo::Bump;
 
 use super::description::{Action, ForeignKey, Table};
 use super::keys::{Claims, encode_identity};
+use super::progress::Reach;
 use super::request::Request;
 use super::values::is_forbidden_null;
 use super::{Answer, Outcome, Writer, is_same};
 use crate::base::ids::TableId;
-use crate::context::Declined;
+use crate::context::{Declined, require};
 use crate::locks::mode::Mode;
 use crate::values::{Row, Value, encode_values};
 
@@ -127,6 +128,7 @@ impl<'a> Writer<'a> {
         if values.contains(&Value::Null) || is_kept {
             return Ok(());
         }
+        require(self.progress.reach > Reach::UnchangedKeys, Declined::Constraint)?;
         self.open(child, None).await?;
         let found = match self.progress.asks_for_children {
             true => Err(Declined::NotInRowStore),
@@ -180,6 +182,7 @@ impl<'a> Writer<'a> {
         unfinished: &mut Unfinished,
     ) -> Outcome<ControlFlow<()>> {
         const NEXT: Outcome<ControlFlow<()>> = Ok(ControlFlow::Continue(()));
+        require(self.progress.reach == Reach::Children, Declined::Constraint)?;
         self.pace().await?;
         let (&Parent { table, old, new, depth, .. }, key) = (parent, &parent.table.children[number]);
         let (values, identity) = (self.pick(old, &key.positions), key.other.as_ref().ok_or(Declined::Constraint)?);
@@ -266,7 +269,7 @@ impl<'a> Writer<'a> {
         }
         self.generate(child, image, false).await?;
         self.check(child, image, Some(row)).await?;
-        if let Some(unique) = self.find_duplicate(child, row, image, false, &mut Claims::new()).await? {
+        if let Some(unique) = self.find_duplicate(child, row, image, Mode::Exclusive, &mut Claims::new()).await? {
             let request = Request::RefuseCascadedDuplicate { number, unique, parent_row, row: image };
             return Err(self.refuse(request, parent).await);
         }

@@ -132,7 +132,7 @@ impl<'a> Writer<'a> {
         let (table, mut claims) = (self.table, Claims::new());
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
         while changes_indexes(table, old, new) {
-            if let Some(number) = self.find_duplicate(table, old, new, true, &mut claims).await? {
+            if let Some(number) = self.find_duplicate(table, old, new, Mode::Shared, &mut claims).await? {
                 return Err(self.refuse(Request::RefuseDuplicate { number, row: new }, table).await);
             }
             let find = || {
@@ -159,7 +159,7 @@ impl<'a> Writer<'a> {
         table: &'a Table,
         old: Row<'a>,
         new: Row<'a>,
-        is_shared: bool,
+        mode: Mode,
         claims: &mut Claims,
     ) -> Outcome<Option<usize>> {
         for (number, unique) in table.unique.iter().enumerate() {
@@ -175,7 +175,7 @@ impl<'a> Writer<'a> {
             for &values in self.list_unique_values(unique, new) {
                 let stays =
                     kept.contains(&name_values(table, unique, self.normalize(table, &unique.key, values).await?));
-                if !stays && self.claim(table, unique, values, is_shared, claims).await?.is_some() {
+                if !stays && self.claim(table, unique, values, mode, claims).await?.is_some() {
                     return Ok(Some(number));
                 }
             }

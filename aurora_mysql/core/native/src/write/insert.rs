@@ -133,10 +133,10 @@ impl<'a> Writer<'a> {
     /// Locks a row's unique values up to the first that another row has. Returns that row, and the number of the index.
     async fn find_conflict(&mut self, row: Row<'a>, claims: &mut Claims) -> Outcome<Option<(usize, Row<'a>)>> {
         let (table, rules) = (self.table, &self.plan.rules);
-        let is_shared = !rules.is_replace && rules.assignments.is_none();
+        let mode = if rules.is_replace || rules.assignments.is_some() { Mode::Exclusive } else { Mode::Shared };
         for (number, unique) in table.unique.iter().enumerate() {
             for &values in self.list_unique_values(unique, row) {
-                if let Some(existing) = self.claim(table, unique, values, is_shared, claims).await? {
+                if let Some(existing) = self.claim(table, unique, values, mode, claims).await? {
                     return Ok(Some((number, existing)));
                 }
             }

@@ -275,14 +275,14 @@ impl<'a> Writer<'a> {
 
     /// Locks values of a unique index, and returns the row that already has them, locked.
     ///
-    /// With `is_shared`, that row is only in the way. As in InnoDB, several sessions can then find it at the same
-    /// time, and its other columns can change unless the index is its primary key.
+    /// In the `mode` `Shared`, that row is only in the way. As in InnoDB, several sessions can then find it at the same
+    /// time, and its other columns can change unless the index is its primary key. In `Update`, it can get children.
     pub async fn claim(
         &mut self,
         table: &'a Table,
         unique: &Unique,
         values: Row<'a>,
-        is_shared: bool,
+        mode: Mode,
         claims: &mut Claims,
     ) -> Outcome<Option<Row<'a>>> {
         let id = table.identity.id;
@@ -295,9 +295,10 @@ impl<'a> Writer<'a> {
         }
         let name = name_values(table, unique, value.1);
         let grant = self.context.try_lock(&name, Mode::Exclusive);
-        let is_taken = grant == Grant::Busy && is_shared && self.find_unique(table, unique, value).await?.is_some();
+        let is_weaker = mode != Mode::Exclusive;
+        let is_taken = grant == Grant::Busy && is_weaker && self.find_unique(table, unique, value).await?.is_some();
         if grant == Grant::Busy {
-            self.wait(self.context.lock(&name, if is_taken { Mode::Shared } else { Mode::Exclusive })).await?;
+            self.wait(self.context.lock(&name, if is_taken { mode } else { Mode::Exclusive })).await?;
         }
         loop {
             let Some(found) = self.find_unique(table, unique, value).await? else {
@@ -309,10 +310,17 @@ impl<'a> Writer<'a> {
             };
             // The row may be on its way out, or to another value.
             let key = self.identify(table, &table.identity.key, found).await?;
-            let mode = if is_shared { Mode::KeyShare } else { Mode::Exclusive };
-            if unique.name.is_none() || !self.lock(id, &Name::of_key(id, None, key.iter().copied()), mode).await? {
-                if let (Grant::New(held), true) = (grant, is_shared) {
-                    self.context.weaken(&name, Some(held.map_or(Mode::Shared, |held| held.join(Mode::Shared))));
+            let row_mode = if mode == Mode::Shared { Mode::KeyShare } else { mode };
+            if unique.name.is_none() || !self.lock(id, &Name::of_key(id, None, key.iter().copied()), row_mode).await? {
+                match grant {
+                    Grant::New(held) if is_weaker => {
+                        self.context.weaken(&name, Some(held.map_or(mode, |held| held.join(mode))));
+                    }
+                    // This attempt or an earlier one has waited for the transaction that inserted the row.
+                    _ if mode == Mode::Update && (grant == Grant::Busy || self.context.is_statement_lock(&name)) => {
+                        self.context.weaken(&name, Some(mode));
+                    }
+                    _ => {}
                 }
                 return Ok(Some(found));
             }

@@ -5,7 +5,8 @@ use super::insert::NewRow;
 use super::keys::Claims;
 use super::{Input, Outcome, Writer};
 use crate::context::Declined;
-use crate::values::Row;
+use crate::locks::mode::Mode;
+use crate::values::{Row, Value};
 
 /// The first four take the input rows of the plan. The others take stored rows, unless they say otherwise.
 #[derive(Clone, Copy, serde::Deserialize)]
@@ -30,7 +31,7 @@ pub enum Operation {
     ApplyKey,
     /// Takes a row, followed by the one that it has replaced, if any.
     RequireParents,
-    /// Takes the number of a unique index, 1 for a shared lock, and a row. Returns the row that has the same values.
+    /// Takes the number of a unique index, the label of a lock mode, and a row. Returns the row with the same values.
     Claim,
     /// These return the indexed values of the rows that `Insert`, `InsertValues` and `Update` will probably write.
     PredictInsert,
@@ -83,9 +84,10 @@ impl<'a> Writer<'a> {
             }
             Operation::PredictUpdate => return self.predict_update(input).await.map(Some),
             Operation::Claim => {
-                let [number, is_shared, row @ ..] = row else { return Err(Declined::Value.into()) };
-                let (unique, is_shared) = (&table.unique[read_id(*number) as usize], read_id(*is_shared) == 1);
-                return self.claim(table, unique, self.pick_key(&unique.key, row), is_shared, &mut Claims::new()).await;
+                let [number, Value::Text(label), row @ ..] = row else { return Err(Declined::Value.into()) };
+                let mode = Mode::ALL.into_iter().find(|one| one.label().as_bytes() == *label).ok_or(Declined::Value)?;
+                let unique = &table.unique[read_id(*number) as usize];
+                return self.claim(table, unique, self.pick_key(&unique.key, row), mode, &mut Claims::new()).await;
             }
         }
         Ok(None)

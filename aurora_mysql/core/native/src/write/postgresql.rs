@@ -2,10 +2,11 @@
 
 use super::description::Action;
 use super::insert::NewRow;
-use super::keys::Claims;
+use super::keys::{Claims, encode_identity, name_values};
 use super::{Input, Mark, Outcome, Writer};
 use crate::context::Declined;
 use crate::locks::mode::Mode;
+use crate::locks::name::Name;
 use crate::values::{Row, Value};
 
 impl<'a> Writer<'a> {
@@ -37,22 +38,42 @@ impl<'a> Writer<'a> {
 
     /// Locks a row's values in some unique indexes, and returns the first row that has one of them.
     ///
-    /// That row stays locked only if the statement `updates` it.
-    pub async fn find_arbiter_row(
-        &mut self,
-        row: Row<'a>,
-        arbiters: &[usize],
-        updates: bool,
-    ) -> Outcome<Option<Row<'a>>> {
-        let (table, mark) = (self.table, (!updates && !arbiters.is_empty()).then(|| self.context.mark_locks()));
-        for unique in arbiters.iter().map(|&number| &table.unique[number]) {
+    /// That row stays locked in `mode`, unless this is `Shared`, which stands for DO NOTHING.
+    pub async fn find_arbiter_row(&mut self, row: Row<'a>, arbiters: &[usize], mode: Mode) -> Outcome<Option<Row<'a>>> {
+        let (table, mark) =
+            (self.table, (mode == Mode::Shared && !arbiters.is_empty()).then(|| self.context.mark_locks()));
+        for (at, &number) in arbiters.iter().enumerate() {
+            let unique = &table.unique[number];
             let values = self.pick_key(&unique.key, row);
-            if let Some(existing) = self.claim(table, unique, values, !updates, &mut Claims::new()).await? {
-                mark.inspect(|&mark| self.context.release_row_locks(mark));
+            if let Some(existing) = self.claim(table, unique, values, mode, &mut Claims::new()).await? {
+                if let Some(mark) = mark {
+                    self.context.release_row_locks(mark);
+                    self.release_earlier_claims(row, &arbiters[..=at], existing).await?;
+                }
                 return Ok(Some(existing));
             }
         }
         Ok(None)
+    }
+
+    /// Releases the locks that a skipped row has from the attempts before a wait. The last of `arbiters` has found `existing`.
+    async fn release_earlier_claims(&mut self, row: Row<'a>, mut arbiters: &[usize], existing: Row<'a>) -> Outcome {
+        let (table, identity) = (self.table, &self.table.identity);
+        let key = self.identify(table, &identity.key, existing).await?;
+        if self.find_own(&encode_identity(identity, key))?.is_some() {
+            // An earlier row of the statement may be the one in the way, and needs its locks.
+            arbiters = &arbiters[..arbiters.len() - 1];
+        } else {
+            self.context.release_statement_lock(&Name::of_key(identity.id, None, key.iter().copied()));
+        }
+        for unique in arbiters.iter().map(|&number| &table.unique[number]) {
+            let values = self.pick_key(&unique.key, row);
+            if !values.contains(&Value::Null) {
+                let normalized = self.normalize(table, &unique.key, values).await?;
+                self.context.release_statement_lock(&name_values(table, unique, normalized));
+            }
+        }
+        Ok(())
     }
 
     /// Deletes locked rows, and then deals with their children, so that a row can go together with its children.

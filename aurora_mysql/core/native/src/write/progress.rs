@@ -41,7 +41,19 @@ pub struct Progress {
     pub(super) asks_for_children: bool,
     /// The writes leave their foreign keys to later operations of another writer.
     pub postpones_keys: bool,
+    pub reach: Reach,
     pub spill_error: Option<std::io::Error>,
+}
+
+/// How far a write may affect the keys that reference its table. Beyond that, their order could matter, and it declines.
+#[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
+pub enum Reach {
+    /// The referenced values must stay.
+    UnchangedKeys,
+    /// Referenced values may change or go, unless a child has them.
+    UnusedKeys,
+    #[default]
+    Children,
 }
 
 /// The AUTO_INCREMENT values that a statement has reserved and not used: from `next` to before `end`.
