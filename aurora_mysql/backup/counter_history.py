@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Table
-from aurora_mysql.engine.auto_increment import max_auto_increment
+from aurora_mysql.engine.auto_increment import list_lowered, max_auto_increment
 from aurora_mysql.redo.record import Commit
 
 _Name = tuple[str, str]
@@ -25,7 +25,7 @@ class CounterHistory:
         self._steps: list[Mapping[_Name, Table | None]] = []
 
     def feed(self, commit: Commit) -> None:
-        for table_id, value in commit.counters.items():
+        for table_id, value in (commit.counters | list_lowered(commit.counters)).items():
             self._logged[table_id] = max(value, self._logged.get(table_id, 0))
         if commit.schema is not None and (tables := commit.schema.delta.tables):
             self._steps.append({name: table for name, table in tables.items() if name[0] != INTERNAL_DATABASE})

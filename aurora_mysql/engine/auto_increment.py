@@ -12,6 +12,7 @@ import msgpack
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.core._native import Counters
+from aurora_mysql.engine.gtid_tags import SLOT_COUNT_ID
 from aurora_mysql.errors import ER, mysql_error
 from aurora_mysql.redo.batch import CommitBatch
 from aurora_mysql.redo.record import Commit
@@ -26,6 +27,9 @@ _SEPARATE_KEYS_END = 6 << 60
 #: of BIGINT, so its table takes separate keys too. `core/native/src/write/ids.rs` has the same number.
 _HIGH_COUNTER = 7 << 60
 _HIDDEN_KEYS_END = 2**63
+#: A commit with the counter of this id plus a table's id replaces that table's counter instead of raising it. The value
+#: of this *lowering mark* is what the counter was before.
+_FIRST_LOWERING_MARK = 1 << 39
 
 
 def max_auto_increment(column: Column) -> int:
@@ -38,6 +42,12 @@ def find_next_value(column: Column, values: Iterable[float | None]) -> int:
     """Return the counter that follows `values`. As in InnoDB, one that the column can't generate doesn't count."""
     limit = max_auto_increment(column)
     return round(max((value for value in values if value is not None and 0 < value <= limit), default=0)) + 1
+
+
+def list_lowered(counters: Mapping[int, int]) -> dict[int, int]:
+    """Return the former counters of the tables that a commit with these `counters` lowers, by table id."""
+    marks = range(_FIRST_LOWERING_MARK, SLOT_COUNT_ID)
+    return {key - marks.start: value for key, value in counters.items() if key in marks}
 
 
 class AutoIncrement:
@@ -157,17 +167,46 @@ class AutoIncrement:
         """Return the counters of these tables that the next commit must log."""
         return dict(self.counters.list_unlogged(list(table_ids)))
 
+    def describe_lowering(self, table: Table, value: int) -> dict[int, int]:
+        """Return the counters of a commit after which `value` is the table's next one, on every instance."""
+        return {table.id: value, _FIRST_LOWERING_MARK + table.id: self.peek(table)}
+
+    def was_lowered(self, table: Table) -> bool:
+        """Return True if the AUTO_INCREMENT option no longer applies to the table with this id."""
+        return bool(self.counters.get(_FIRST_LOWERING_MARK + table.id))
+
     def record_commit(self, commit: Commit | CommitBatch) -> None:
-        for table_id, value in commit.counters.items():
+        if commit.counters and max(commit.counters) >= _FIRST_LOWERING_MARK and list_lowered(commit.counters):
+            # A batch has only the highest value of each counter.
+            for single in [commit] if isinstance(commit, Commit) else commit.commits:
+                for table_id in list_lowered(single.counters):
+                    self._clear_counter(table_id)
+                self._record_logged(single.counters)
+        else:
+            self._record_logged(commit.counters)
+
+    def _record_logged(self, counters: Mapping[int, int]) -> None:
+        for table_id, value in counters.items():
             self.counters.record_logged(table_id, value)
             self._is_packed = False
 
+    def _clear_counter(self, table_id: int) -> None:
+        """Forget a counter's value, but not what is known about the table's rows."""
+        counters = self.counters
+        highest, is_checked = counters.get_highest_stored(table_id), counters.is_checked(table_id)
+        counters.forget(table_id)
+        counters.record_stored(table_id, highest)
+        if is_checked:
+            counters.mark_checked(table_id)
+
     def apply_table_option(self, table: Table) -> None:
         """Raise the counter to the table's AUTO_INCREMENT option."""
-        self.counters.raise_to(table.id, min(table.auto_increment, AUTO_INCREMENT_LIMIT))
+        if not self.was_lowered(table):
+            self.counters.raise_to(table.id, min(table.auto_increment, AUTO_INCREMENT_LIMIT))
 
     def forget(self, table_id: int) -> None:
         self.counters.forget(table_id)
+        self.counters.forget(_FIRST_LOWERING_MARK + table_id)
         self._next_separate_key.pop(table_id, None)
 
     def encode_if_changed(self) -> bytes | None:

@@ -194,7 +194,9 @@ class SchemaDraft:
         self._add_step(replace(delta, tables=tables, next_table_id=None), text, time)
 
     def _continue_counter(self, old: Table, new: Table) -> Table:
-        return replace(new, auto_increment=max(new.auto_increment, self._engine.auto_increment.peek(old)))
+        counters = self._engine.auto_increment
+        option = 0 if counters.was_lowered(old) else new.auto_increment
+        return replace(new, auto_increment=max(option, counters.peek(old)))
 
     async def _keep_locks(self, tables: Iterable[Table]) -> None:
         for table in tables:

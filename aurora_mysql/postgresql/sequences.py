@@ -12,13 +12,13 @@ from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.mirror.names import read_annotations, read_minimum, read_start
+from aurora_mysql.postgresql.mirror.names import read_annotations, read_maximum, read_minimum, read_start
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.sql.context.session import SessionContext
 
 #: A table stands for the sequence of its AUTO_INCREMENT column.
 AnySequence = Table | PostgresqlObject
-_Identity = tuple[str, str] | int
+_Identity = tuple[str, str] | tuple[int] | int
 #: As in PostgreSQL, the log is this many values ahead. A new writer skips them.
 _LOGGED_AHEAD = 32
 
@@ -62,12 +62,9 @@ class SequenceCounters:
         while not await self._prepare(ctx, sequence := self._find_current(ctx, sequence), count):
             pass
         if isinstance(sequence, Table):
-            first, column = (
-                self._engine.auto_increment.next(sequence, count, as_sequence=sequence.has_sequence),
-                sequence.auto_increment_column,
-            )
-            assert column is not None
-            if first + count - 1 > (limit := max_auto_increment(column)):
+            first = self._engine.auto_increment.next(sequence, count, as_sequence=sequence.has_sequence)
+            if first + count - 1 > (limit := _find_maximum(sequence)):
+                self._engine.auto_increment.release(sequence, first, count)
                 raise _describe_end(get_name(sequence), "maximum", limit)
             return list(range(first, first + count))
         state = sequence.sequence
@@ -148,14 +145,14 @@ class SequenceCounters:
                 await engine.schema.commit(ctx, delta, ())
 
     async def _move_counter(self, ctx: SessionContext, table: Table, value: int, is_called: bool) -> None:
-        """Set an AUTO_INCREMENT counter. The log never lowers it, so a later writer may continue further up."""
-        assert table.auto_increment_column is not None
-        _check_bounds(get_name(table), value, read_minimum(table), max_auto_increment(table.auto_increment_column))
+        _check_bounds(get_name(table), value, read_minimum(table), _find_maximum(table))
         await self._check_counter(ctx, table)
-        counters = self._engine.auto_increment.counters
-        while not counters.compare_and_set(table.id, counters.get(table.id), value + is_called):
-            pass  # a thread of the core has taken an id
-        await self.log_counter(table)
+        numbering, following = self._engine.auto_increment, value + is_called
+        if following < numbering.peek(table):
+            await self._engine.commit_log.commit(Commit(counters=numbering.describe_lowering(table, following)))
+        else:
+            numbering.counters.raise_to(table.id, following)
+            await self.log_counter(table)
 
 
 _COUNTERS: WeakKeyDictionary[Engine, SequenceCounters] = WeakKeyDictionary()
@@ -181,7 +178,15 @@ def get_name(sequence: AnySequence) -> str:
 
 def _identify(sequence: AnySequence) -> _Identity:
     """Return a key for a sequence that outlasts changes of its definition."""
-    return (sequence.database, sequence.name) if isinstance(sequence, Table) else sequence.id
+    if not isinstance(sequence, Table):
+        return sequence.id
+    # Only a table with a serial or identity column keeps its creation time when it is rebuilt.
+    return (sequence.create_time_us,) if sequence.has_sequence else (sequence.database, sequence.name)
+
+
+def _find_maximum(table: Table) -> int:
+    assert table.auto_increment_column is not None
+    return read_maximum(table) or max_auto_increment(table.auto_increment_column)
 
 
 def _describe_end(name: str, end: str, limit: int) -> PgError:
@@ -230,11 +235,12 @@ class SessionSequences:
     def _exists(self, identity: _Identity) -> bool:
         catalog = self._engine.catalog_of(self._ctx)
         if isinstance(identity, tuple):
-            return catalog.table(*identity) is not None or self._last_id in catalog.tables_by_id
+            is_unchanged = self._last_id in catalog.tables_by_id
+            return is_unchanged or any(_identify(table) == identity for table in catalog.tables.values())
         return any(one.id == identity for one in catalog.objects.values())
 
     def name_table(self, database: str, name: str, old_name: str | None) -> None:
-        """Give a renamed table its value, and keep a new one from showing that of a dropped table with its name."""
+        """Follow the names that identify the counters of MySQL's tables, after a table is created or renamed."""
         if old_name is not None and (database, old_name) in self._current:
             self._current[database, name] = self._current[database, old_name]
             self._last = (database, name) if self._last == (database, old_name) else self._last

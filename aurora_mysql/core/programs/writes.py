@@ -187,4 +187,5 @@ class Rules(TypedDict):
     writes_unchanged_rows: bool
     checks_parents_last: bool
     uses_sequence: bool
+    sequence_maximum: int | None
     has_documents: bool

@@ -377,6 +377,9 @@ class TableChange:
         start = "" if new.start == 1 else str(new.start)
         self._annotations |= {"identity": str(new.identity), "sequence": str(new.sequence_name), "start": start}
         self._annotations["minimum"] = "" if new.minimum == 1 else str(new.minimum)
+        sequence_type = names.SEQUENCE_TYPES.get(new.maximum or 0, "")
+        has_own_type = new.type_name in ("smallint", "integer", "bigint") and sequence_type != new.type_name
+        self._annotations["sequence_type"] = sequence_type if has_own_type else ""
         following = int(str(new.value))
         is_taken_over = old is None or old.sequence_oid != new.sequence_oid
         sequence = self._schema.sequences.get(new.sequence_oid or 0)

@@ -25,7 +25,7 @@ SELECT c.oid::bigint, relname AS name, (SELECT nspname FROM pg_namespace WHERE o
                 WHEN own.sequence IS NOT NULL THEN 'serial'
             END AS identity,
             (SELECT relname FROM pg_class WHERE oid = own.sequence) AS sequence_name, own.sequence::bigint AS sequence_oid, own.start,
-            seqmin AS minimum,
+            seqmin AS minimum, seqmax AS maximum,
             coalesce((SELECT description FROM pg_description WHERE (objoid, classoid, objsubid) = (c.oid, c.tableoid, attnum)), '') AS comment,
             CASE WHEN attcollation NOT IN (0, '"default"'::regcollation, '"C"'::regcollation)
                     THEN 'a collation other than "C"'

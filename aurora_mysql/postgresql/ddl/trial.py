@@ -67,6 +67,7 @@ class PgColumn:
     sequence_oid: int | None
     start: int | None
     minimum: int | None
+    maximum: int | None
     comment: str
     value: str | None = field(default=None, compare=False)
     needs_value: bool = field(default=False, compare=False)

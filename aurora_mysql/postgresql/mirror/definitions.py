@@ -222,6 +222,8 @@ def _define_sequence(definition: Definition, column_name: str, identity: str, ta
     if identity != "serial" and type_name in _INTEGERS:
         when = "ALWAYS" if identity == "always" else "BY DEFAULT"
         return f"{alter} ADD GENERATED {when} AS IDENTITY (SEQUENCE NAME {sequence} START {start} MINVALUE {minimum})"
+    if (maximum := names.read_maximum(table)) is not None:
+        type_name = names.SEQUENCE_TYPES[maximum]
     return (
         f"CREATE SEQUENCE {sequence} AS {type_name if type_name in _INTEGERS else 'bigint'} START {start} "
         f"OWNED BY {definition.qualified_name}.{column}; {alter} SET DEFAULT nextval({quote_literal(sequence)})"

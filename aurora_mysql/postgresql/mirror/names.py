@@ -10,6 +10,7 @@ a value never becomes SQL unless it is quoted or validated. These keys exist; NA
 - ``collation:NAME``: set if a column has the collation "C".
 - ``not_null:NAME``: the name of a column's NOT NULL constraint, unless it is the usual one.
 - ``start``: the first value of the AUTO_INCREMENT column's sequence. ``schema``: the table's schema, unless public.
+- ``sequence_type``: the type of a serial column's sequence, if it is not that of the column.
 - ``comment:CONSTRAINT:name`` and ``comment:TRIGGER:name``: a comment, with the escapes of a URL.
 - ``order:NAME``: the declared order of a foreign key's columns, if that is not the order of the referenced index.
 - ``drop``: set if a temporary table is dropped at COMMIT.
@@ -28,6 +29,8 @@ from aurora_mysql.postgresql.lexer import MAX_NAME_BYTES
 #: MySQL requires an index for each foreign key and AUTO_INCREMENT column. Those that we add for this are not shown.
 SUPPORT_INDEX_PREFIX = "pg_support_"
 PUBLIC = "public"
+#: The types that the sequence of a column with another type may have, by their highest values.
+SEQUENCE_TYPES = {2**31 - 1: "integer", 2**63 - 1: "bigint"}
 
 
 def read_annotations(table: Table) -> dict[str, str]:
@@ -62,6 +65,12 @@ def read_start(table: Table) -> int:
 
 def read_minimum(table: Table) -> int:
     return _read_number(table, "minimum")
+
+
+def read_maximum(table: Table) -> int | None:
+    """Return the last value of a serial column's sequence, or None if the column's type decides."""
+    name = read_annotations(table).get("sequence_type")
+    return next((maximum for maximum, type_name in SEQUENCE_TYPES.items() if type_name == name), None)
 
 
 def _read_number(table: Table, name: str) -> int:

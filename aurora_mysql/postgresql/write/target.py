@@ -16,6 +16,7 @@ from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
 from aurora_mysql.errors import ER, MySQLError
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.names import read_maximum
 from aurora_mysql.postgresql.query.late_calls import calls_volatile_code
 from aurora_mysql.postgresql.rows.expressions import Scope
 from aurora_mysql.postgresql.rows.storage import ColumnCodec, is_generated
@@ -105,6 +106,7 @@ class Target(TableWriter):
                 writes_unchanged_rows=True,
                 checks_parents_last=self.references_itself,
                 uses_sequence=self.table.has_sequence,
+                sequence_maximum=read_maximum(self.table),
             )
         return self._plans[key]
 

@@ -197,9 +197,10 @@ class _Alteration:
         warn_about_definition(run, spec.options, altered.table, table, altered.find_renames())
         warn_about_copied_keys(run, spec, table, altered.find_renames())
         _build_delta(run, altered.table, altered)  # A taken name is reported before the rows are read.
-        # A table's counter never decreases on any instance, so lowering it requires a new id.
-        lowers = altered.auto_increment is not None and altered.auto_increment < run.engine.auto_increment.peek(table)
-        is_redefined = needs_new_id(altered) or (lowers and table.auto_increment_column is not None)
+        # Under the same id, the option can only raise the counter, and only until setval() has lowered it.
+        counters, option = run.engine.auto_increment, altered.auto_increment
+        restarts = option is not None and (option < counters.peek(table) or counters.was_lowered(table))
+        is_redefined = needs_new_id(altered) or (restarts and table.auto_increment_column is not None)
         has_row_work = is_redefined or spec.force_rebuild or would_mysql_copy(run, altered)
         row_count = await batches.count_rows(run, table) if has_row_work else 0
         is_large = row_count > batches.BATCH_ROWS

@@ -296,8 +296,9 @@ async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
 
 
 def _reset(table: Table) -> Table:
-    """Return `table` with the counter and the creation time of a new table."""
-    return replace(table, auto_increment=1, create_time_us=time.time_ns() // 1000)
+    """Return `table` with the counter and the creation time of a new table. A sequence's time identifies it."""
+    time_us = table.create_time_us if table.has_sequence else time.time_ns() // 1000
+    return replace(table, auto_increment=1, create_time_us=time_us)
 
 
 async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Result:

@@ -66,6 +66,7 @@ class WritePlan:
     writes_unchanged_rows: bool = False
     checks_parents_last: bool = False
     uses_sequence: bool = False
+    sequence_maximum: int | None = None
     has_documents: bool = False
     inserts: bool = False
     choices_start: int | None = None
@@ -146,6 +147,7 @@ class WritePlan:
             "writes_unchanged_rows": self.writes_unchanged_rows,
             "checks_parents_last": self.checks_parents_last,
             "uses_sequence": self.uses_sequence,
+            "sequence_maximum": self.sequence_maximum,
             "has_documents": self.has_documents,
         }
         return _native.WritePlan(description.native, json.dumps(rules), programs, tuple(constants))

@@ -192,6 +192,8 @@ pub struct Rules {
     pub checks_parents_last: bool,
     /// As with PostgreSQL's sequences, stored ids don't advance the counter, and generated ones don't skip them.
     pub uses_sequence: bool,
+    /// The last value of the sequence, if its type is not the column's.
+    pub sequence_maximum: Option<u64>,
     /// The input rows have JSON documents in their stored form.
     pub has_documents: bool,
 }

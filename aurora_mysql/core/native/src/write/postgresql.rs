@@ -27,6 +27,7 @@ impl<'a> Writer<'a> {
         for &at in defaults {
             if id == Some(at) {
                 let number = self.context.generate_ids(self.table.identity.id, 1, self.plan.rules.uses_sequence);
+                let number = number.filter(|&number| self.plan.rules.sequence_maximum.is_none_or(|max| number <= max));
                 values[at] = Value::Int(*generated_id.insert(number.ok_or(Declined::InstanceState)?.into()));
             } else {
                 marks[at] = Mark::Default;

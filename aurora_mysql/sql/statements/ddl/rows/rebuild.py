@@ -175,7 +175,11 @@ class Validation:
             await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, run.catalog, self._altered, rows))
 
     def _assign_id(self, table_id: int) -> Table:
-        return replace(self._new.with_new_storage(table_id), create_time_us=time.time_ns() // 1000)
+        new, column = self._new.with_new_storage(table_id), self._new.auto_increment_column
+        origin = column and self._altered.find_origin(column.name)
+        if self.old.has_sequence and origin is not None and origin.auto_increment:
+            return new  # the time identifies the sequence
+        return replace(new, create_time_us=time.time_ns() // 1000)
 
     async def close(self) -> None:
         """Discard the copy or the prepared indexes if the statement has failed."""
