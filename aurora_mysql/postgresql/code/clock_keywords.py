@@ -30,7 +30,7 @@ def pin_clock(sql: str) -> str:
             copied = token.end
         if token.kind == "word" and token.keyword in _TYPES and previous not in ("AS", "."):
             precision = "" if (match := _PRECISION.match(sql, token.end)) is None else match[0]
-            call = f'pg_catalog."{token.keyword.lower()}"()'
+            call = f'pg_catalog."{token.keyword.lower()}"{precision or "()"}'
             cast = f'CAST({call} AS pg_catalog."{_TYPES[token.keyword]}"{precision})'
             parts += [sql[copied : token.start], cast if precision else call]
             copied = token.end + len(precision)

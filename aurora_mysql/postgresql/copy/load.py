@@ -18,6 +18,7 @@ from aurora_mysql.postgresql.copy.syntax import Copy
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.mirror.relative_words import TIME_TYPES, is_relative, read_times, replace_words
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Outcome, Session
@@ -106,9 +107,18 @@ class LoadPlan:
         for start in range(0, len(unusual), _MIRROR_VALUES):
             batch = unusual[start : start + _MIRROR_VALUES]
             sql = "SELECT " + ",".join(f"${number + 1}::{name}" for number in range(len(batch)))
-            (texts,) = (await session.mirror.query(sql, batch, [type_oid] * len(batch))).decode_rows()
+            inputs = await _pin_times(session, batch) if codec.attribute.type_oid in TIME_TYPES else batch
+            (texts,) = (await session.mirror.query(sql, inputs, [type_oid] * len(batch))).decode_rows()
             converted.update(zip(batch, await asyncio.to_thread(_parse_all, codec, texts), strict=True))
         return [converted[value] for value in values]
+
+
+async def _pin_times(session: Session, values: Parameters) -> Parameters:
+    """Return the values with the transaction's time in the place of 'now' and the like."""
+    if not (relative := {value for value in values if isinstance(value, str) and is_relative(value)}):
+        return values
+    times = await read_times(session.mirror)
+    return [replace_words(str(value), times) if value in relative else value for value in values]
 
 
 async def _receive_chunk(session: Session, incomplete: bytes) -> tuple[bytes, bool]:

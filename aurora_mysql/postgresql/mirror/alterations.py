@@ -6,8 +6,9 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.routines import define_routine
-from aurora_mysql.postgresql.lexer import quote_name
+from aurora_mysql.postgresql.lexer import quote_name, tokenize
 from aurora_mysql.postgresql.mirror.definitions import Definition, Detail
 from aurora_mysql.postgresql.mirror.names import truncate_name
 
@@ -60,6 +61,11 @@ def write_object(one: PostgresqlObject, account: tuple[str, str], session_names:
     first, *rest = one.statements
     if one.kind in ROUTINE_KINDS:
         first = define_routine(first, one.identity, session_names, is_own=one.definer == account)
+    elif one.kind == "VIEW":
+        first = pin_clock(first)
+    elif one.kind == "DOMAIN":  # the session evaluates the default, which comes before the checks
+        start = next((token.start for token in tokenize(first) if token.keyword == "CONSTRAINT"), len(first))
+        first = first[:start] + pin_clock(first[start:])
     return [first, *rest]
 
 

@@ -6,18 +6,28 @@ CREATE FUNCTION "current_time"() RETURNS timetz STABLE PARALLEL SAFE LANGUAGE sq
 CREATE FUNCTION "current_timestamp"() RETURNS timestamptz STABLE PARALLEL SAFE LANGUAGE sql RETURN now();
 CREATE FUNCTION "localtime"() RETURNS time STABLE PARALLEL SAFE LANGUAGE sql RETURN now()::time;
 CREATE FUNCTION "localtimestamp"() RETURNS timestamp STABLE PARALLEL SAFE LANGUAGE sql RETURN now()::timestamp;
+-- A keyword with a precision becomes a cast of one of these. The argument distinguishes that from a user's cast.
+CREATE FUNCTION "current_time"(int) RETURNS timetz STABLE PARALLEL SAFE LANGUAGE sql RETURN now()::timetz;
+CREATE FUNCTION "current_timestamp"(int) RETURNS timestamptz STABLE PARALLEL SAFE LANGUAGE sql RETURN now();
+CREATE FUNCTION "localtime"(int) RETURNS time STABLE PARALLEL SAFE LANGUAGE sql RETURN now()::time;
+CREATE FUNCTION "localtimestamp"(int) RETURNS timestamp STABLE PARALLEL SAFE LANGUAGE sql RETURN now()::timestamp;
 
 -- A transaction's first statement has the time of now(), which the session takes a little later.
 ALTER FUNCTION statement_timestamp RENAME TO mirror_statement_timestamp;
 CREATE FUNCTION statement_timestamp() RETURNS timestamptz STABLE PARALLEL SAFE LANGUAGE sql
 RETURN greatest(now(), nullif(mirror_current_setting('endpoint.statement_time', true), '')::timestamptz);
 
--- The catalogs show the keywords in the defaults of parameters and in parsed bodies.
+-- The catalogs show the keywords in views, domains, the defaults of parameters and parsed bodies.
 CREATE FUNCTION mirror_unpin_clock(definition text) RETURNS text IMMUTABLE STRICT LANGUAGE plpgsql AS $$
-DECLARE name text;
+DECLARE
+    name text;
+    with_precision text;
 BEGIN
+    IF definition !~ '"(current_|local)[a-z]+"\(' THEN RETURN definition; END IF;
     FOREACH name IN ARRAY '{current_date,current_time,current_timestamp,localtime,localtimestamp}'::text[] LOOP
         definition := pg_catalog.replace(definition, pg_catalog.format('"%s"()', name), pg_catalog.upper(name));
+        with_precision := pg_catalog.format('(?:\("%s"\(\d\)\)|"%1$s"\(\d\))::time\w*(\(\d\)) with\w* time zone', name);
+        definition := pg_catalog.regexp_replace(definition, with_precision, pg_catalog.upper(name) || '\1', 'g');
     END LOOP;
     RETURN definition;
 END $$;
@@ -27,13 +37,21 @@ DECLARE original record;
 BEGIN
     FOR original IN VALUES
         ('pg_get_functiondef', 'oid', '$1'), ('pg_get_function_arguments', 'oid', '$1'),
-        ('pg_get_function_sqlbody', 'oid', '$1'), ('pg_get_function_arg_default', 'oid, int', '$1, $2')
+        ('pg_get_function_sqlbody', 'oid', '$1'), ('pg_get_function_arg_default', 'oid, int', '$1, $2'),
+        ('pg_get_constraintdef', 'oid', '$1'), ('pg_get_constraintdef', 'oid, bool', '$1, $2'),
+        ('pg_get_expr', 'pg_node_tree, oid', '$1, $2'), ('pg_get_expr', 'pg_node_tree, oid, bool', '$1, $2, $3'),
+        ('pg_get_viewdef', 'text', '$1'), ('pg_get_viewdef', 'text, bool', '$1, $2'), ('pg_get_viewdef', 'oid', '$1'),
+        ('pg_get_viewdef', 'oid, bool', '$1, $2'), ('pg_get_viewdef', 'oid, int', '$1, $2')
     LOOP
-        EXECUTE format('ALTER FUNCTION %s RENAME TO mirror_pinned_%1$s', original.column1);
+        EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_pinned_%1$s', original.column1, original.column2);
         EXECUTE format(
             'CREATE FUNCTION %s(%s) RETURNS text STABLE STRICT LANGUAGE sql RETURN mirror_unpin_clock(mirror_pinned_%1$s(%3$s))',
             original.column1, original.column2, original.column3);
     END LOOP;
-    EXECUTE 'CREATE OR REPLACE VIEW information_schema.parameters AS '
-        || replace(pg_get_viewdef('information_schema.parameters'), 'mirror_pinned_', '');
+    FOR original IN
+        SELECT name, replace(pg_get_viewdef(name::regclass), 'mirror_pinned_', '') AS body FROM unnest(ARRAY[
+            'information_schema.parameters', 'information_schema.views', 'information_schema.check_constraints', 'pg_views']) name
+    LOOP
+        EXECUTE format('CREATE OR REPLACE VIEW %s AS %s', original.name, original.body);
+    END LOOP;
 END $$;

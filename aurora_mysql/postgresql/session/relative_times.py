@@ -4,37 +4,23 @@ from __future__ import annotations
 
 import re
 
-from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
+from aurora_mysql.postgresql.mirror.relative_words import TIME_TYPES, WORD, is_relative, read_times, replace_words
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.tree import Node, walk
 
-_TIME_TYPES = frozenset((*types.DATETIMES, types.TIME, types.TIMETZ))
-_WORD = re.compile(r"\b(?:now|today|tomorrow|yesterday)\b", re.IGNORECASE)
 _LITERAL = re.compile(rb"'[\w :.+/-]{3,60}'(?!')")
-_PARAMETER = re.compile(rf" ?{_WORD.pattern}[ :.+0-9-]{{0,30}}", re.IGNORECASE)
-_QUERY = """
-SELECT pg_catalog.now(), today, today + 1, today - 1 FROM pg_catalog."current_date"() today"""
-
-
-async def _read_times(mirror: MirrorConnection) -> dict[str, str]:
-    (texts,) = (await mirror.query(_QUERY)).decode_rows()
-    return dict(zip(("now", "today", "tomorrow", "yesterday"), map(str, texts), strict=True))
-
-
-def _replace(text: str, times: dict[str, str]) -> str:
-    return _WORD.sub(lambda word: times[word[0].lower()], text)
 
 
 def _is_time_cast(node: Node) -> bool:
-    return node["node"] == "COERCEVIAIO" and node["resulttype"] in _TIME_TYPES
+    return node["node"] == "COERCEVIAIO" and node["resulttype"] in TIME_TYPES
 
 
 def _find_constant(node: Node) -> Node | None:
     """Return the constant that a node reads as a date or time, also by way of text."""
     if _is_time_cast(node) and node["arg"]["node"] == "CONST":
         return dict(node["arg"])
-    return node if node["node"] == "CONST" and node["consttype"] in _TIME_TYPES else None
+    return node if node["node"] == "CONST" and node["consttype"] in TIME_TYPES else None
 
 
 async def pin_literals(mirror: MirrorConnection, statement: Statement) -> str | None:
@@ -42,17 +28,19 @@ async def pin_literals(mirror: MirrorConnection, statement: Statement) -> str | 
     source = statement.sql.encode()
     starts = {constant["location"] for constant in filter(None, map(_find_constant, walk(statement.tree)))}
     literals = filter(None, (_LITERAL.match(source, start) for start in sorted(starts, reverse=True) if start >= 0))
-    if not (relative := [literal for literal in literals if _WORD.search(literal[0].decode())]):
+    if not (relative := [literal for literal in literals if WORD.search(literal[0].decode())]):
         return None
-    times = await _read_times(mirror)
+    times = await read_times(mirror)
     for literal in relative:
-        source = source[: literal.start()] + _replace(literal[0].decode(), times).encode() + source[literal.end() :]
+        source = (
+            source[: literal.start()] + replace_words(literal[0].decode(), times).encode() + source[literal.end() :]
+        )
     return source.decode()
 
 
 def _is_time(statement: Statement, number: int) -> bool:
     """Return True if a parameter is a date or time, or a text that the statement only casts to one."""
-    if statement.param_types[number - 1] in _TIME_TYPES:
+    if statement.param_types[number - 1] in TIME_TYPES:
         return True
     nodes = list(walk(statement.tree))
     uses = {id(node) for node in nodes if node.get("paramid") == number}
@@ -65,9 +53,9 @@ async def pin_parameters(mirror: MirrorConnection, statement: Statement, params:
     relative = {
         at: value
         for at, value in enumerate(params)
-        if isinstance(value, str) and _PARAMETER.fullmatch(value) and _is_time(statement, at + 1)
+        if isinstance(value, str) and is_relative(value) and _is_time(statement, at + 1)
     }
     if not relative:
         return params
-    times = await _read_times(mirror)
-    return [_replace(relative[at], times) if at in relative else value for at, value in enumerate(params)]
+    times = await read_times(mirror)
+    return [replace_words(relative[at], times) if at in relative else value for at, value in enumerate(params)]

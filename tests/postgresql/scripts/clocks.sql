@@ -24,6 +24,17 @@ SELECT count(*) FROM t WHERE at = 'now'; SELECT count(*) FROM t WHERE at = 'now'
 COMMIT;
 SELECT pg_get_function_arguments('by_default'::regproc), pg_get_functiondef('parsed'::regproc), prosrc FROM pg_proc WHERE proname = 'in_sql';
 SELECT parameter_default FROM information_schema.parameters WHERE parameter_name = 'at';
+--- views and domains read the clock of their transaction
+CREATE VIEW v AS SELECT CURRENT_TIMESTAMP AS at, localtimestamp, current_time(2) AS t, current_timestamp::timestamptz(1) AS c, current_date + 1 AS d;
+CREATE DOMAIN present AS timestamptz DEFAULT CURRENT_TIMESTAMP CHECK (VALUE >= CURRENT_TIMESTAMP AND VALUE::timestamp(3) = localtimestamp(3));
+CREATE TABLE t (id int, at present);
+BEGIN; INSERT INTO t (id) VALUES (1); INSERT INTO t VALUES (2, now());
+SELECT at = now(), v.localtimestamp = now()::timestamp, t = now()::timetz(2), now()::present = now() FROM v;
+SELECT count(*) FROM t JOIN v USING (at); COMMIT;
+ALTER VIEW v RENAME TO w; ALTER DOMAIN present RENAME TO current;
+SELECT definition, pg_get_viewdef('w', true) FROM pg_views WHERE viewname = 'w'; SELECT view_definition FROM information_schema.views WHERE table_name = 'w';
+SELECT check_clause, domain_default FROM information_schema.check_constraints, information_schema.domains WHERE (constraint_name, domain_name) = ('present_check', 'current');
+SELECT pg_get_constraintdef(oid, true), pg_get_expr(conbin, 0) FROM pg_constraint WHERE conname = 'present_check';
 --- checks and generated columns overflow and change case as in PostgreSQL
 CREATE TABLE n (a int, b int, s smallint, CONSTRAINT product CHECK (a * b <> 7), CONSTRAINT small CHECK (s + s <> 7), wide bigint GENERATED ALWAYS AS (a + b) STORED);
 INSERT INTO n VALUES (65536, 32767, 16383), (-65536, 32768, -16384) RETURNING *;
