@@ -68,6 +68,13 @@ def test_every_format_round_trips(pg, oracle):
         assert sorted(export(pg, source, options)) == sorted(export(oracle, source, options))
 
 
+def test_relative_times_are_those_of_the_transaction(pg):
+    pg.execute("CREATE TABLE t (at timestamptz, local timestamp(3), day date); BEGIN")
+    load(pg, "t", "CSV", b"now,NOW,tomorrow\n2020-01-01,,today\n")
+    sql = "SELECT at = now(), local = localtimestamp(3), day - current_date FROM t ORDER BY at"
+    assert pg.execute(sql).fetchall() == [(False, None, 0), (True, True, 1)]
+
+
 def test_the_end_marker_is_data_in_csv(pg, oracle):
     def load_texts(data):
         pg.execute("DELETE FROM one")
@@ -89,7 +96,7 @@ def test_the_end_marker_is_data_in_csv(pg, oracle):
     pg.execute("SET application_name = psql")
     warnings.clear()
     assert (load_texts(b"x\n\\.\n"), warnings) == (["x"], ["01000"])
-    assert load_texts(b'x\n"\\."\n') == ["\\.", "x"]
+    assert load_texts(b'x\n"\\."\n') == load_texts(b"x\n\\.") == ["\\.", "x"]
 
 
 def test_unusual_and_invalid_input(pg, oracle):

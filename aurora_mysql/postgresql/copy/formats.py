@@ -70,7 +70,8 @@ class LineReader:
                 break
             is_marker = match is not None and match[1] == _END_MARKER
             if is_marker and match is not None and self._is_csv:
-                is_marker = self._may_end_with_marker and match.end() == len(text)
+                is_value = not match[2] and len(self._copy.columns) == 1  # a marker has a line break
+                is_marker = self._may_end_with_marker and match.end() == len(text) and not is_value
                 if is_marker and not is_last:
                     break  # more rows may follow
                 self._may_end_with_marker = is_marker  # a client that continues after one treats them as data
