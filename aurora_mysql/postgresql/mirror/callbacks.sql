@@ -51,4 +51,12 @@ BEGIN
     RETURN pg_catalog.mirror_call('pg_trigger_depth');
 END $$;
 
+-- The session derives the seeds of the connections that it borrows from this one.
+ALTER FUNCTION setseed RENAME TO mirror_setseed;
+CREATE FUNCTION setseed(float8) RETURNS void STRICT LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM pg_catalog.mirror_setseed($1);
+    PERFORM pg_catalog.mirror_call('setseed', $1::text);
+END $$;
+
 CREATE TABLE mirror_callbacks AS SELECT oid FROM pg_proc WHERE prosrc ~ 'mirror_call\(' OR proname = 'mirror_call';

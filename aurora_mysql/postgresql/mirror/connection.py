@@ -95,6 +95,8 @@ class MirrorConnection:
         self.custom_settings: set[str] = set()
         #: Set while DuckDB waits for a request, so that the transaction can't run another statement.
         self.is_in_scan = False
+        #: Stands for the call of setseed() that this connection's random() follows, if there is one.
+        self.seeded_by: object = None
         self.caller: Caller | None = None
         #: Returns the statements with which a guarded connection catches up with its session's transaction.
         self.write_begin: Callable[[], str] = lambda: "BEGIN"

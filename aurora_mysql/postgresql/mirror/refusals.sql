@@ -4,7 +4,7 @@
 CREATE TABLE mirror_refused AS
 SELECT oid, proname || '()' AS name FROM pg_proc
 WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::regtype <> ALL (proargtypes)
-       AND proname !~ '^(random|setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|(mirror_)?set_config)'
+       AND proname !~ '^(random|mirror_setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|(mirror_)?set_config)'
        AND proname !~ '^(current_query|pg_partition_|pg_sequence_last|pg_get_sequence_data|pg_jit_|plpgsql_)'
        AND proname !~ 'collation_actual_version$' AND oid NOT IN (SELECT oid FROM mirror_callbacks)
        AND pronamespace <> 'pg_triggers'::regnamespace)
@@ -12,7 +12,7 @@ WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::re
     OR proname ~ '^pg_stat_get_(backend|db|progress|wal|io|slru|bgwriter|checkpoint|archiver)|^pg_relation_filepath'
     OR proname ~ '^(makeaclitem|aclitemin|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
     OR (proname ~ '^mirror_' AND oid < 16384
-        AND proname !~ '^mirror_(current_(database|schemas|setting)|now|to_regclass|pg_get_(serial_sequence|functiondef)|set_config|pinned_.*)$');
+        AND proname !~ '^mirror_(current_(database|schemas|setting)|now|to_regclass|pg_get_(serial_sequence|functiondef)|set_config|setseed|pinned_.*)$');
 
 -- DDL can evaluate expressions without a query tree, so privileges stop them too.
 UPDATE pg_proc SET proacl = ARRAY[makeaclitem(proowner, proowner, 'EXECUTE', false)]

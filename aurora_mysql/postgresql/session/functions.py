@@ -70,6 +70,9 @@ async def _answer_call(session: CommandSession, name: str, arguments: Sequence[s
             return ""
         case ("pg_trigger_depth",):
             return str(session.write_context.trigger_depth)
+        case "setseed", str(seed):
+            session.mirrors.set_seed(seed)
+            return ""
         case ("lastval",):
             return str(session.sequences.get_last())
         case "nextval" | "currval" | "setval", str(oid), *rest if _INTEGER.fullmatch(oid):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
+from random import Random, SystemRandom
 
 from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA
 from aurora_mysql.engine.engine import Engine
@@ -60,6 +61,8 @@ class SessionMirrors:
         #: The databases that are held until the transaction ends, by the account and whether they are private.
         self.own.get_statement_time = lambda: ctx.statement.start_time
         self._acquired: dict[tuple[tuple[str, str], bool], MirrorDatabase] = {}
+        #: After setseed(), this generates the seeds of the borrowed connections.
+        self._seeds: Random | None = None
 
     @property
     def is_in_code(self) -> bool:
@@ -77,6 +80,16 @@ class SessionMirrors:
     def search_path(self) -> str:
         path = self._settings["search_path"]
         return _place_temporary_schema(path) if self.has_temporary_objects else path
+
+    def set_seed(self, seed: str) -> None:
+        """Make random() repeatable on all connections, after setseed() has run on the current one."""
+        self.current.seeded_by = self._seeds = Random(seed)
+
+    def _choose_seed(self, connection: MirrorConnection, level: _Level) -> float | None:
+        """Return the seed that a borrowed connection needs, if any. It must not continue another session's numbers."""
+        if connection.seeded_by is self._seeds and not (self._seeds and level.depth):
+            return None
+        return (self._seeds or SystemRandom()).uniform(-1, 1)
 
     async def acquire_complete_database(self) -> MirrorDatabase:
         return await self._databases.acquire(self._ctx, is_private=True, is_complete=True)
@@ -118,9 +131,15 @@ class SessionMirrors:
                 raise
             raise PgError("53300", "too many sessions are changing the schema or running functions") from error
 
+        seed, seeds = self._choose_seed(connection, level), self._seeds
+
         def begin() -> str:
+            nonlocal seed
             settings = {**level.settings, "endpoint.session_user": self._own_database.role}
-            return f"{write_begin(self._transaction.now)}; {write_local_settings(settings)}"
+            sql = f"{write_begin(self._transaction.now)}; {write_local_settings(settings)}"
+            if seed is not None:
+                sql, seed, connection.seeded_by = f"{sql}; SELECT pg_catalog.mirror_setseed({seed})", None, seeds
+            return sql
 
         connection.is_guarded = True
         connection.runs_code = False

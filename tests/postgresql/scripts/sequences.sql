@@ -26,3 +26,9 @@ ALTER TABLE t ALTER v TYPE int USING length(v); ALTER TABLE t RENAME TO u; SELEC
 TRUNCATE u RESTART IDENTITY; SELECT currval('t_id_seq'), lastval();
 BEGIN; DROP TABLE u; CREATE TABLE u (id serial); SELECT currval('u_id_seq'); ROLLBACK; SELECT currval('t_id_seq'), lastval();
 ALTER TABLE u DROP id; SELECT lastval(); ALTER TABLE u ADD id serial; SELECT currval('u_id_seq'); SELECT lastval();
+--- setseed_makes_the_statements_of_code_repeatable
+CREATE TABLE t (id int); INSERT INTO t VALUES (1), (2); CREATE TABLE drawn (run int, r float8);
+CREATE FUNCTION draw(run int) RETURNS void LANGUAGE plpgsql AS $$ BEGIN FOR i IN 1..3 LOOP INSERT INTO drawn SELECT run, random() FROM t; END LOOP; END $$;
+SELECT setseed(0.5); SELECT random(); SELECT draw(1); SELECT setseed(0.5); SELECT random(); SELECT draw(2);
+SELECT count(*), count(DISTINCT r) FROM drawn; SELECT setseed(0.25); SELECT draw(3); SELECT count(DISTINCT r) FROM drawn;
+SELECT setseed(2); SELECT setseed(NULL); SELECT setseed(0.5); SELECT random() FROM t;
