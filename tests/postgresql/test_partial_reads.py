@@ -48,6 +48,19 @@ SCRIPTS = [
     "SELECT id FROM job, generate_series(1, 1) WHERE add_id(id) > 0 ORDER BY kind, id LIMIT 2; SELECT nextval('s')",
     "SELECT id FROM job, generate_series(1, 1) WHERE twice(id) = 4 LIMIT 2",
     "SELECT nextval('s'), id FROM job ORDER BY id LIMIT 2 OFFSET 1 FOR UPDATE SKIP LOCKED; SELECT nextval('s')",
+    *(
+        f"{sql}; SELECT nextval('s')"
+        for sql in (
+            "SELECT id FROM job WHERE nextval('s') % 9 = 0 LIMIT 200",
+            "SELECT id FROM job WHERE id = 5 AND nextval('s') > 0 LIMIT 1",
+            "SELECT id FROM job, generate_series(1, 1) WHERE add_id(id) > 0 LIMIT (SELECT 9) OFFSET 95",
+            "SELECT count(*) FROM (SELECT * FROM (SELECT id FROM job WHERE nextval('s') > 0) a LIMIT 99) b",
+            "SELECT EXISTS (SELECT FROM job WHERE nextval('s') < 0)",
+            "SELECT nextval('s') FROM job WHERE id < 3 UNION ALL SELECT 0 FROM job WHERE id < 3 LIMIT 5",
+            "SELECT * FROM (SELECT nextval('s'), id FROM job) a WHERE id > 96 LIMIT 5",
+            "SELECT (SELECT nextval('s') FROM job i WHERE i.id = job.id) > 0 FROM job WHERE id < 4 LIMIT 5",
+        )
+    ),
     "SELECT id FROM job WHERE id = 1 OR id > 97 ORDER BY id LIMIT 2 FOR SHARE SKIP LOCKED",
 ]
 
@@ -115,6 +128,9 @@ def test_closed_cursors_of_code_do_not_count_towards_the_limit(targets):
         "SELECT EXISTS (SELECT FROM job WHERE nextval('s') > 0)",
         "SELECT nextval('s') FROM job UNION ALL SELECT nextval('s') FROM job LIMIT 2",
         "SELECT (SELECT nextval('s') FROM job i WHERE i.id = job.kind) FROM job LIMIT 2",
+        "SELECT * FROM (SELECT nextval('s') FROM job WHERE nextval('s') > 0) a LIMIT 98",
+        "WITH a AS (SELECT id FROM job WHERE nextval('s') > 0) SELECT * FROM a WHERE id > 5 LIMIT 2",
+        "SELECT count(*) FROM (SELECT FROM job WHERE nextval('s') > 0 LIMIT 2) a",
         "SELECT id FROM job WHERE random() > ALL (SELECT kind FROM job)",
         f"SELECT * FROM ({QUEUE}) q WHERE id IN (SELECT kind FROM job) LIMIT 1",
     ],

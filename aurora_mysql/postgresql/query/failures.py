@@ -8,7 +8,7 @@ import duckdb
 
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.query.udf import MirrorCallError
-from aurora_mysql.postgresql.translate.context import Translation
+from aurora_mysql.postgresql.translate.context import EARLY_CALLS, Translation
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 
 #: Generated SQL raises these errors on purpose.
@@ -48,6 +48,8 @@ def convert_error(translation: Translation, error: duckdb.Error) -> Exception:
         return translation.failure
     if isinstance(error, _PLANNING_ERRORS) and "Max expression depth" not in message:
         return unsupported("this form of query", f"Simplify its subqueries. The column store reports: {message[:200]}")
+    if f"<0A000:{EARLY_CALLS}>" in message:
+        return unsupported(EARLY_CALLS, "Call it in the select list of the query that has the LIMIT.")
     if needs_more_digits(error):
         return unsupported(
             "this numeric of more than 38 digits", "Run the statement again: it will use exact arithmetic."

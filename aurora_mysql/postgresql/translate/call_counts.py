@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.builtins import Builtins, Function
 from aurora_mysql.postgresql.paging import is_grouped
 from aurora_mysql.postgresql.tree import SCALAR, Node, get_type, walk
@@ -41,11 +40,8 @@ def has_counted_calls(root: object, builtins: Builtins) -> bool:
     return any(map(is_counted, list_functions(root, builtins)))
 
 
-def refuse_sequence_calls(root: object, builtins: Builtins) -> None:
-    """Raise an error for nextval() in expressions that DuckDB would evaluate for more rows than PostgreSQL."""
-    if any(function.name == "nextval" for function in list_functions(root, builtins)):
-        feature = "nextval() in this part of a query that LIMIT or EXISTS may end early"
-        raise unsupported(feature, "Call it in the select list of the query that has the LIMIT.")
+def calls_nextval(root: object, builtins: Builtins) -> bool:
+    return any(function.name == "nextval" for function in list_functions(root, builtins))
 
 
 def reads_all_input(query: Node) -> bool:

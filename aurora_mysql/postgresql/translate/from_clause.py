@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.errors import unsupported
-from aurora_mysql.postgresql.translate.call_counts import has_counted_calls, is_one_row, refuse_sequence_calls
+from aurora_mysql.postgresql.translate.call_counts import calls_nextval, has_counted_calls, is_one_row
 from aurora_mysql.postgresql.translate.conditions import list_operands
 from aurora_mysql.postgresql.translate.scope import Select, SqlScope, Subquery, materialize
 from aurora_mysql.postgresql.translate.set_functions import translate_function_scan
@@ -42,10 +42,8 @@ def _translate_condition(scope: SqlScope, node: Node) -> str:
     if not has_counted_calls(node, builtins):
         return scope.translate_sql(node)
     if wanted_rows is not None and not is_one_row(scope.query):
-        refuse_sequence_calls(node, builtins)
-        if may_call_nextval(node, builtins, scope.translation.statement.schema.catalog):
-            feature = "a function that calls nextval() in a condition of a query that LIMIT or EXISTS may end early"
-            raise unsupported(feature, "Call it in the select list of the query that has the LIMIT.")
+        catalog = scope.translation.statement.schema.catalog
+        scope.translation.has_early_calls |= calls_nextval(node, builtins) or may_call_nextval(node, builtins, catalog)
     if node.get("boolop") != "and":
         return scope.translate_sql(node)
     operands = sorted(list_operands(node), key=lambda one: has_counted_calls(one, builtins))

@@ -9,19 +9,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.paging import is_grouped
 from aurora_mysql.postgresql.translate import aggregates, conditions, expressions, subqueries
 from aurora_mysql.postgresql.translate.call_counts import (
+    calls_nextval,
     find_only_source,
     has_counted_calls,
     is_correlated,
     is_one_row,
     reads_all_input,
-    refuse_sequence_calls,
 )
 from aurora_mysql.postgresql.translate.comparisons import format_order, list_sort_keys, make_equality_key
-from aurora_mysql.postgresql.translate.context import Translation
+from aurora_mysql.postgresql.translate.context import EARLY_CALLS, Translation
 from aurora_mysql.postgresql.translate.from_clause import find_leading_array, translate_rows
 from aurora_mysql.postgresql.translate.ordered_calls import compute_in_order
 from aurora_mysql.postgresql.translate.scope import UNKNOWN_ROWS, Handler, Projection, Select, SqlScope
@@ -55,6 +56,18 @@ def make_root_scope(translation: Translation) -> SqlScope:
 
 
 def translate_query(parent: SqlScope, query: Node) -> Select:
+    translation = parent.translation
+    outer, translation.has_early_calls = translation.has_early_calls, False
+    select = _translate_steps(parent, query)
+    # Only a query further out knows how many of these rows are read.
+    is_open = parent.wanted_rows == UNKNOWN_ROWS and (
+        translation.has_early_calls or calls_nextval(_list_late_targets(query), translation.builtins)
+    )
+    translation.has_early_calls = outer or is_open
+    return select
+
+
+def _translate_steps(parent: SqlScope, query: Node) -> Select:
     for field, (feature, hint) in _REFUSED_FIELDS.items():
         if query.get(field):
             raise unsupported(feature, hint)
@@ -76,10 +89,13 @@ def translate_query(parent: SqlScope, query: Node) -> Select:
     if not any(query.get(field) for field in ("distinctClause", "sortClause", "limitCount", "limitOffset")):
         inherited = () if scope.grouping or query.get("hasTargetSRFs") else scope.input_order
         order = ties or [(projection.add_sql(key), direction) for key, direction in inherited]
+        select = _refuse_unread_rows(scope, Select(projection.to_source(clauses), columns, order), parent.wanted_rows)
         if has_late_calls:
-            return _call_late(scope, Select(projection.to_source(clauses), columns, order), parent.wanted_rows, prefix)
+            return _call_late(scope, select, parent.wanted_rows, prefix)
         if order and find_leading_array(scope):
-            return _add_step(scope, Select(projection.to_source(clauses), columns, order), format_order(order), prefix)
+            return _add_step(scope, select, format_order(order), prefix)
+        if scope.translation.has_early_calls:
+            return _add_step(scope, select, "", prefix)
         return Select(projection.to_source(clauses, prefix), columns, order)
     order = list_sort_keys(scope.translation, _list_sort_clauses(query), keys)
     select = Select(projection.to_source(clauses), columns, order + ties)
@@ -87,6 +103,7 @@ def translate_query(parent: SqlScope, query: Node) -> Select:
         select = _keep_order_of_sets(scope, select)
     if query["distinctClause"]:
         select = _remove_duplicates(scope, select, keys, keeps_first=query["hasDistinctOn"] or bool(ties))
+    select = _refuse_unread_rows(scope, select, parent.wanted_rows)
     if has_late_calls:
         return _call_late(scope, select, parent.wanted_rows, prefix)
     return _add_step(scope, select, _format_order_and_limit(scope, select), prefix)
@@ -111,16 +128,34 @@ def _count_source_rows(parent: SqlScope, query: Node) -> int | None:
 
 def _has_late_calls(parent: SqlScope, query: Node) -> bool:
     """Return True if the select list has counted calls, which PostgreSQL makes after the sort for each row it reads."""
-    builtins = parent.translation.builtins
-    targets = [target for target in query.get("targetList") or () if not target.get("ressortgroupref")]
-    if is_one_row(query) or not has_counted_calls(targets, builtins):
+    builtins, targets = parent.translation.builtins, _list_late_targets(query)
+    if not has_counted_calls(targets, builtins):
         return False
-    if parent.wanted_rows == UNKNOWN_ROWS:
-        refuse_sequence_calls(targets, builtins)
     if query["limitCount"] or parent.wanted_rows is not None:
         subqueries = [node["subselect"] for node in walk(targets) if node["node"] == "SUBLINK"]
-        refuse_sequence_calls([one for one in subqueries if one["rtable"] and is_correlated(one)], builtins)
+        correlated = [one for one in subqueries if one["rtable"] and is_correlated(one)]
+        parent.translation.has_early_calls |= calls_nextval(correlated, builtins)
     return True
+
+
+def _list_late_targets(query: Node) -> list[Node]:
+    targets = () if is_one_row(query) else query.get("targetList") or ()
+    return [target for target in targets if not target.get("ressortgroupref")]
+
+
+def _refuse_unread_rows(scope: SqlScope, select: Select, wanted_rows: int | None) -> Select:
+    """Fail at the first row that is not read, if DuckDB calls nextval() for it and PostgreSQL would not."""
+    if not scope.translation.has_early_calls:
+        return select
+    offset, limit = _translate_counts(scope) if "limitCount" in scope.query else ("", "")
+    counts = [*filter(None, [limit]), *([] if wanted_rows in (None, UNKNOWN_ROWS) else [str(wanted_rows)])]
+    if not counts:
+        return select
+    is_unread = f"row_number() OVER () - coalesce({offset or 0}, 0) > least({', '.join(counts)})"
+    numbered = _add_step(scope, select._replace(order=[*select.order, (f"CAST({is_unread} AS INTEGER)", "")]), "")
+    flag = numbered.order[-1][0]
+    check = fail_if(f"{flag} = 1", Value(types.INT4, flag), "0A000", EARLY_CALLS).sql
+    return _add_step(scope, numbered._replace(order=numbered.order[:-1]), f" WHERE {check} IS DISTINCT FROM 1")
 
 
 def _call_late(scope: SqlScope, select: Select, wanted_rows: int | None, prefix: str) -> Select:
