@@ -19,7 +19,9 @@ FROM (
     FROM pg_namespace WHERE oid = ANY ($2::oid[])
     UNION ALL
     SELECT tableoid, oid, 'EXTENSION', quote_ident(extname), extnamespace, extname,
-        ARRAY[format('CREATE EXTENSION %I SCHEMA %s', extname, extnamespace::regnamespace)], '{}', NULL,
+        ARRAY[format('CREATE EXTENSION %I SCHEMA %s', extname, extnamespace::regnamespace) || coalesce((
+            SELECT format(' VERSION %L', extversion) FROM pg_available_extensions() a
+            WHERE a.name = extname AND a.default_version <> extversion), '')], '{}', NULL,
         CASE WHEN extname NOT IN ('uuid-ossp', 'pgcrypto', 'pg_trgm', 'unaccent', 'fuzzystrmatch', 'btree_gin', 'btree_gist',
                 'citext', 'hstore', 'ltree', 'intarray')
             THEN 'the extension ' || extname END
