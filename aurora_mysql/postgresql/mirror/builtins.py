@@ -24,7 +24,9 @@ SELECT (SELECT json_agg(json_build_array(
             CASE typtype WHEN 'e'
                 THEN ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder) END,
             CASE typtype WHEN 'c' THEN ARRAY(
-                SELECT attname FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 ORDER BY attnum) END))
+                SELECT attname FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 ORDER BY attnum) END,
+            typtypmod >= 0 OR EXISTS (
+                SELECT FROM bases b JOIN pg_type d ON d.oid = base WHERE b.oid = t.oid AND d.typtypmod >= 0)))
         FROM pg_catalog.pg_type t WHERE {types}),
        (SELECT json_agg(json_build_array(oid::int8, {prefix}, proname, provolatile = 'v',
             provolatile <> 'i' AND pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (12, 13)))
@@ -47,7 +49,7 @@ class Type(NamedTuple):
     """A type. A cast to `sql` implies no modifier; `name` is for messages. `element_oid` is 0 except for arrays.
 
     `base_oid` is the type's own id unless it is a domain, `labels` is None unless it is an enum, and `fields` is None
-    unless it is a composite type.
+    unless it is a composite type. `has_modifier` is set for a domain over a type such as varchar(3).
     """
 
     sql: str
@@ -58,6 +60,7 @@ class Type(NamedTuple):
     base_oid: int
     labels: Sequence[str] | None
     fields: Sequence[str] | None
+    has_modifier: bool = False
 
 
 class Function(NamedTuple):

@@ -10,6 +10,7 @@ from itertools import takewhile
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import StalePlanError
+from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import read_keyword, split_tokens
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
@@ -39,6 +40,7 @@ _SAVEPOINT_COMMAND = re.compile(
 )
 #: The analysis turns these words in a date or time literal into the current time.
 _RELATIVE_TIME = re.compile(r"\b(?:now|today|tomorrow|yesterday)\b(?!\()", re.IGNORECASE)
+_CAST = re.compile(r"::|\bcast\b", re.IGNORECASE)
 
 
 async def analyse(
@@ -151,6 +153,18 @@ async def _expand_views(mirror: MirrorConnection, statement: Statement) -> int:
             statement.embed_query(node, query, views[oid])
             pending.append((query, enclosing | {oid}))
     return size_chars
+
+
+def reads_like_literals(statement: Statement) -> bool:
+    """Return True if the statement reads each of its parameters as it would read a literal with the same text.
+
+    Only a literal takes the unit of CAST('1' AS interval hour), and is truncated by a cast to a domain over varchar(3).
+    """
+    own = map(statement.schema.added.types.get, statement.param_types)
+    bases = [one.base_oid for one in own if one is not None and one.has_modifier]
+    if types.INTERVAL in (*statement.param_types, *bases):
+        return False
+    return not (bases and _CAST.search(statement.sql))
 
 
 def is_cacheable(sql: str) -> bool:

@@ -11,7 +11,6 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.core._native import make_postgresql_template
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
-from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.copy.planner import plan_copy
 from aurora_mysql.postgresql.ddl.grants import plan_grant
 from aurora_mysql.postgresql.ddl.materialized_views import plan_refresh
@@ -30,6 +29,7 @@ from aurora_mysql.postgresql.rows.row_query import MAX_BOUND_CHARS
 from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.session import cursors
 from aurora_mysql.postgresql.session.analyser import ENDING_KEYWORDS, Analyser
+from aurora_mysql.postgresql.session.analysis import reads_like_literals
 from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
 from aurora_mysql.postgresql.session.code_statements import run_block
 from aurora_mysql.postgresql.session.commands import run_command
@@ -182,8 +182,7 @@ class ClientSession:
             text, param_types, params = template
             try:
                 entry = await self.analyser.look_up(text, tuple(param_types))
-                # The unit in CAST('1' AS interval hour) applies only to a literal.
-                is_same = entry.statement.tree is not None and types.INTERVAL not in entry.statement.param_types
+                is_same = entry.statement.tree is not None and reads_like_literals(entry.statement)
                 if is_same and isinstance(plan := await self.find_plan(entry), RowPlan) and plan.is_short:
                     return entry, params
             except PgError as error:
