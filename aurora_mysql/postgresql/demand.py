@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from typing import NamedTuple
+
+
+class LateParameter(NamedTuple):
+    """A write must `compute` its last parameter before an expression first reads one of the WITH queries `readers`."""
+
+    readers: frozenset[str]
+    compute: Callable[[], Awaitable[str]]
 
 
 @dataclass(slots=True)
@@ -15,6 +24,7 @@ class Demand:
         is_deferred: the plan has accepted that. Its stream reads no rows from the engine until it is asked for a batch,
             so other statements may run in between.
         next_rows: unless it is 0, the next batch of a deferred stream may have this many rows at most.
+        late_parameter: set for an INSERT whose ON CONFLICT clause alone reads a WITH query with effects.
     """
 
     sql: str = ""
@@ -22,6 +32,7 @@ class Demand:
     is_stepwise: bool = False
     is_deferred: bool = False
     next_rows: int = 0
+    late_parameter: LateParameter | None = None
 
     def limit(self, count: int | None) -> int | None:
         """Return the most rows that are read of a query whose LIMIT is `count`."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, nullcontext
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import NamedTuple, Protocol, TypedDict, Unpack, runtime_checkable
@@ -22,7 +22,7 @@ from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.paging import Paging
 from aurora_mysql.postgresql.sequences import SessionSequences
-from aurora_mysql.postgresql.tree import RTE_SUBQUERY, Node, walk
+from aurora_mysql.postgresql.tree import ACL_INSERT, ACL_SELECT, RTE_SUBQUERY, Node, walk
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
@@ -135,16 +135,31 @@ class Mirrors(Protocol):
 
 @dataclass
 class Batch:
-    """A volatile function expects to see the earlier rows of the write that calls it, which a batch can't show."""
+    """A volatile function expects to see the earlier rows of the write that calls it, which a batch can't show.
+
+    Nor can it show what the triggers, defaults and RETURNING of those rows have done.
+
+    Attributes:
+        view: the write's own. The STABLE functions that read through it can't tell.
+        uses: for each table's id, the privileges that the functions have needed for it.
+        is_computed: all rows are computed, and the write is storing them.
+    """
 
     table: Table
-    is_table_used: bool = False
+    view: StatementView | None
+    uses: dict[int, set[int]] = field(default_factory=dict)
+    is_computed: bool = False
 
-    def note_accesses(self, sources: Iterable[object]) -> None:
-        self.is_table_used |= any(isinstance(one, Table) and one.id == self.table.id for one in sources)
+    def note_access(self, table: Table, privileges: int) -> None:
+        """Note that a statement of code uses a table. `privileges` has PostgreSQL's bits."""
+        if not self.is_computed:
+            self.uses.setdefault(table.id, set()).add(privileges)
+        elif table.id in self.uses and {privileges, *self.uses[table.id]} not in ({ACL_INSERT}, {ACL_SELECT}):
+            feature = f'a volatile function in this part of the query of INSERT, whose rows also use "{table.name}",'
+            raise unsupported(feature, "Call it in the outermost select list of a query without OFFSET.")
 
     def check(self, row_count: int) -> None:
-        if self.is_table_used and row_count > 1:
+        if self.table.id in self.uses and row_count > 1:
             feature = "a volatile function that uses the target, beside a query, a join or a stable function,"
             raise unsupported(feature, "Write one row at a time, or declare the function STABLE if it only reads.")
 
@@ -192,6 +207,7 @@ class WriteContext:
         is_refresh: the write may change a materialized view.
         demand: says how a cursor or a function reads its query.
         batch: a write is computing all its rows before it stores the first.
+        is_atomic: False for a client's DO or CALL outside a transaction block, which PostgreSQL would allow to commit.
     """
 
     view: StatementView | None = None
@@ -204,6 +220,7 @@ class WriteContext:
     demand: Demand | None = None
     batch: Batch | None = None
     trigger_depth: int = 0
+    is_atomic: bool = True
 
 
 class _Changes(TypedDict, total=False):
@@ -217,6 +234,7 @@ class _Changes(TypedDict, total=False):
     demand: Demand | None
     batch: Batch | None
     trigger_depth: int
+    is_atomic: bool
 
 
 def get_demand(session: Session, statement: Statement) -> Demand:
@@ -243,13 +261,6 @@ def get_view(session: Session) -> StatementView:
 def leave_view(session: Session) -> AbstractContextManager[None]:
     """Give each statement in the block a new read view, which has what the running statement has written."""
     return change_write_context(session, view=None)
-
-
-@contextmanager
-def watch_batch(session: Session, table: Table, *, is_needed: bool) -> Iterator[Batch]:
-    batch = Batch(table)
-    with change_write_context(session, batch=batch) if is_needed else nullcontext():
-        yield batch
 
 
 class DeferredTrigger(NamedTuple):

@@ -78,7 +78,7 @@ def test_what_would_give_other_values_is_refused(pg):
     pg.execute(SETUP)
     pg.execute("""CREATE FUNCTION place() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE '%', OLD.ctid; END $$;
         CREATE TRIGGER place AFTER DELETE ON t FOR EACH ROW EXECUTE FUNCTION place()""")
-    for sql in ("INSERT INTO t SELECT 4, counted() UNION ALL SELECT 5, counted()", "DELETE FROM t"):
+    for sql in ("INSERT INTO t SELECT id + 4, counted() FROM t OFFSET 1", "DELETE FROM t"):
         assert run_statement(pg, sql) == "0A000", sql
     assert pg.execute("SELECT count(*) FROM t").fetchall() == [(3,)]
 
@@ -97,3 +97,16 @@ def test_subqueries_of_a_mysql_view_see_no_row_of_their_write(pg, mysql):
     sql = """INSERT INTO t VALUES (2, 0), (1, 0) ON CONFLICT (id) DO UPDATE SET v = (SELECT n FROM counted)
         RETURNING v, (SELECT n FROM counted), (SELECT sum(v) FROM t)"""
     assert pg.execute(sql).fetchall() == [(0, 1, 0), (1, 1, 0)]
+
+
+def test_batch_is_refused_if_its_functions_could_see_its_triggers(pg):
+    pg.execute("""CREATE TABLE few (id int); INSERT INTO few VALUES (1), (2);
+        CREATE TABLE t (id int, v bigint); CREATE TABLE log (id int);
+        CREATE FUNCTION logged() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM log';
+        CREATE FUNCTION unrelated() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM few';
+        CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO log VALUES (1); RETURN NEW; END $$;
+        CREATE TRIGGER keep BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION keep()""")
+    assert run_statement(pg, "INSERT INTO t SELECT * FROM (SELECT id, logged() FROM few) q") == "0A000"
+    pg.execute("INSERT INTO t SELECT id, logged() FROM few ORDER BY 2")
+    pg.execute("INSERT INTO t SELECT * FROM (SELECT id, unrelated() FROM few) q")
+    assert pg.execute("SELECT v FROM t ORDER BY v").fetchall() == [(0,), (0,), (2,), (2,)]

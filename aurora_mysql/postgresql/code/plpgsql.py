@@ -18,7 +18,7 @@ from aurora_mysql.postgresql.code.embedded_sql import (
     needs_session,
     uses_session,
 )
-from aurora_mysql.postgresql.code.requests import Options, Use, write_request
+from aurora_mysql.postgresql.code.requests import LOOP_ROWS, REPEAT_MARK, Options, Use, write_request
 from aurora_mysql.postgresql.code.setting_names import find_setting
 from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, tokenize
 
@@ -34,6 +34,12 @@ _RAISE_LEVELS = ("DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION")
 #: Unlike PERFORM, this changes neither FOUND nor ROW_COUNT.
 _ENTER_BLOCK = " IF pg_catalog.mirror_enter_block() THEN END IF;"
 _SET_FOUND = "GET DIAGNOSTICS mirror_count = ROW_COUNT; FOUND := mirror_count > 0"
+#: A loop whose query repeats its rows runs its body for the last copy of each. See `REPEAT_MARK`.
+_COPIES = "mirror_copies pg_catalog.int4 := 0;"
+_SKIP_COPIES = (
+    " IF mirror_copies > 0 THEN mirror_copies := mirror_copies - 1; CONTINUE WHEN mirror_copies > 0;"
+    f" mirror_copies := {LOOP_ROWS[1]}; END IF; "
+)
 
 
 class _InvalidCodeError(Exception):
@@ -97,9 +103,9 @@ class _Rewriter:
             self._insert(begin.end, f" IF {call} THEN END IF;")
         self._read_block(self._read_label(names))
         parts: list[str] = []
-        copied = 0
+        copied = lost_lines = 0
         for start, end, text in sorted(self._edits, key=lambda edit: edit[:2]):
-            lost_lines = self._source.count("\n", start, end) - text.count("\n")
+            lost_lines = min(lost_lines, 0) + self._source.count("\n", start, end) - text.count("\n")
             parts += [self._source[copied:start], text, "\n" * lost_lines]
             copied = end
         return "".join([*parts, self._source[copied:]])
@@ -224,7 +230,20 @@ class _Rewriter:
         if tokens[0].keyword == "EXECUTE":
             self._rewrite_execute(tokens, use, names)
         elif needs_session(tokens, self._session_names) or self._may_use_new_objects(tokens):
-            self._replace(tokens, f" EXECUTE {self._write_request(use, self._get_text(tokens), names)} ")
+            self._replace(
+                tokens, f" {self._write_source(self._write_request(use, self._get_text(tokens), names), use)} "
+            )
+
+    def _write_source(self, request: str, use: Use) -> str:
+        """Return the EXECUTE for a request. A loop that may have to read one row at a time must see the reply first."""
+        if use != "loop" or self._options.read_ahead == "always":
+            return f"EXECUTE {request}"
+        self._declarations += ["mirror_reply pg_catalog.text;", _COPIES]
+        is_repeated = f"pg_catalog.right(mirror_reply, {len(REPEAT_MARK)}) = '{REPEAT_MARK}'"
+        self._preparations.append(
+            f"mirror_reply := {request}; IF {is_repeated} THEN mirror_copies := {LOOP_ROWS[0]}; END IF;"
+        )
+        return "EXECUTE mirror_reply"
 
     def _rewrite_execute(self, tokens: Sequence[Token], use: Use, names: Names) -> None:
         self._may_be_stale = True
@@ -240,7 +259,7 @@ class _Rewriter:
         request = write_request(options, f"({self._write_text(text, names)})::pg_catalog.text", values)
         clause = f" USING {', '.join(values)}" if values and may_stay else ""
         last = max([tokens[-1], *target[-1:]], key=lambda token: token.start)
-        self._replace([tokens[0], last], f"EXECUTE {request} {self._get_text(target)}{clause} ")
+        self._replace([tokens[0], last], f"{self._write_source(request, use)} {self._get_text(target)}{clause} ")
 
     def _rewrite_sql(self, tokens: Sequence[Token], names: Names) -> None:
         keyword = tokens[0].keyword
@@ -325,7 +344,10 @@ class _Rewriter:
             value = self._write_text(argument[3:] if is_named else argument, names)
             self._declarations.append(f"{self._get_text(parameter)} := {value};")
         names = names.add(*(parameter[0].name for parameter in cursor.parameters))
-        return f"EXECUTE {self._write_request(use, self._get_text(cursor.query), names)}"
+        outer, self._options = self._options, self._options._replace(read_ahead="never")
+        source = self._write_source(self._write_request(use, self._get_text(cursor.query), names), use)
+        self._options = outer
+        return source
 
     # -- statements ---------------------------------------------------------------------------------------------
 
@@ -418,7 +440,9 @@ class _Rewriter:
         elif self._accept("FOR"):
             names = self._read_loop_source(names)
         # Each evaluation of a loop's condition is a statement, also after CONTINUE.
-        self._announce(self._expect("LOOP").end, repeated)
+        self._announce(body_start := self._expect("LOOP").end, repeated)
+        if _COPIES in self._declarations:
+            self._insert(body_start, _SKIP_COPIES)
         self._read_statements(names)
         self._announce(self._expect("END").start, repeated)
 

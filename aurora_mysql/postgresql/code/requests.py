@@ -18,6 +18,12 @@ from aurora_mysql.postgresql.lexer import quote_literal
 Use = Literal["none", "discard", "first", "all", "value", "single", "cast", "loop", "cursor", "more"]
 #: A query that reads the rows of a cursor of the session begins with this and the cursor's name.
 CURSOR_MARK = "/*mirror cursor "
+#: PL/pgSQL's FOR reads this many rows at first, and then at each time.
+LOOP_ROWS = 10, 50
+#: A query that ends with this repeats each row as often as FOR reads rows, so that the loop reads one at a time.
+REPEAT_MARK = "/*mirror repeated*/"
+#: When FOR reads rows ahead. "atomic" is for a procedure or a DO block. See `WriteContext.is_atomic`.
+ReadAhead = Literal["always", "atomic", "never"]
 _OPEN_CURSORS = (
     "(SELECT pg_catalog.string_agg(pg_catalog.split_part(c.statement, ' ', 3), ' ') FROM pg_catalog.pg_cursors c"
     f" WHERE pg_catalog.starts_with(c.statement, '{CURSOR_MARK}'))"
@@ -49,6 +55,7 @@ class Options(NamedTuple):
     result_types: Sequence[str] = ()
     definer_function: str = ""
     max_rows: int = 0
+    read_ahead: ReadAhead = "always"
 
 
 def mark_variable(number: int, text: str) -> str:

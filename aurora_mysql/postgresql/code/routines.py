@@ -206,7 +206,8 @@ def define_trigger_function(definition: str, name: str, session_names: Collectio
 def _rewrite_body(routine: Routine, variables: Sequence[str], session_names: Collection[str]) -> str:
     assert routine.body is not None
     names = Names(frozenset(variables), frozenset([routine.name]))
-    options = Options(is_read_only=routine.is_read_only)
+    may_commit = routine.is_procedure and not (routine.is_definer or routine.settings)
+    options = Options(is_read_only=routine.is_read_only, read_ahead="atomic" if may_commit else "always")
     changed = filter(None, (find_setting(list(tokenize(clause))) for clause in routine.settings))
     calls = list(map(write_setting_call, changed))
     if routine.is_definer:

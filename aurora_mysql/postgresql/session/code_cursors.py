@@ -9,16 +9,13 @@ import json
 import uuid
 from collections.abc import Sequence
 
-from aurora_mysql.postgresql.code.requests import CURSOR_MARK, Options, write_request
+from aurora_mysql.postgresql.code.requests import CURSOR_MARK, LOOP_ROWS, REPEAT_MARK, Options, write_request
 from aurora_mysql.postgresql.demand import Demand
 from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.rows.results import decode_texts
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.postgresql.statement import Outcome, Statement
-
-#: PL/pgSQL's FOR reads this many rows at first, and then at each time.
-_LOOP_ROWS = 10, 50
 
 
 async def open_cursor(
@@ -36,18 +33,21 @@ async def open_cursor(
     return name
 
 
-def write_cursor_query(name: str, items: Sequence[str], *, is_loop: bool) -> str:
+def write_cursor_query(name: str, items: Sequence[str], *, is_loop: bool, reads_ahead: bool) -> str:
     """Return the query whose `items` read the JSON array `r`, which has the texts of a row of the cursor."""
+    is_repeated = is_loop and not reads_ahead
+    counts = LOOP_ROWS if is_loop and reads_ahead else (1, 1)
     first, later = (
-        f"{write_request(Options('more', max_rows=count), quote_literal(name), ())}::pg_catalog.jsonb"
-        for count in (_LOOP_ROWS if is_loop else (1, 1))
+        f"{write_request(Options('more', max_rows=count), quote_literal(name), ())}::pg_catalog.jsonb, {copies}"
+        for count, copies in zip(counts, LOOP_ROWS, strict=True)
     )
-    parts = f"SELECT {first} UNION ALL SELECT {later} FROM part WHERE list IS NOT NULL"
+    parts = f"part (list, copies) AS (SELECT {first} UNION ALL SELECT {later} FROM part WHERE list IS NOT NULL)"
+    rows = "SELECT pg_catalog.jsonb_array_elements(list) FROM part"
+    if is_repeated:
+        rows = "SELECT list->0, pg_catalog.generate_series(1, copies) FROM part WHERE list IS NOT NULL"
     # The code can also fetch backward from a materialized query, whose rows the mirror still computes on demand.
-    rows = "fetched (r) AS MATERIALIZED (SELECT pg_catalog.jsonb_array_elements(list) FROM part)"
-    return (
-        f"{CURSOR_MARK}{name} */ WITH RECURSIVE part (list) AS ({parts}), {rows} SELECT {', '.join(items)} FROM fetched"
-    )
+    query = f"WITH RECURSIVE {parts}, fetched (r) AS MATERIALIZED ({rows}) SELECT {', '.join(items)} FROM fetched"
+    return f"{CURSOR_MARK}{name} */ {query}{REPEAT_MARK * is_repeated}"
 
 
 async def read_cursor(session: CommandSession, name: str, max_rows: int) -> str | None:

@@ -76,7 +76,10 @@ async def run_block(session: CommandSession, statement: Statement) -> Outcome:
     for at, token in enumerate(tokens):
         if token.kind == "string" and tokens[at - 1].keyword != "LANGUAGE":
             body = rewrite_block(
-                await _read_string(session, token.text), Names(), Options(), session.database.session_names
+                await _read_string(session, token.text),
+                Names(),
+                Options(read_ahead="atomic"),
+                session.database.session_names,
             )
             sql = f"{sql[: token.start]} {quote_literal(pin_clock(body))} {sql[token.end :]}"
             break
@@ -280,7 +283,10 @@ async def _write_reply(session: CommandSession, options: Options, result: _Resul
         names = ["value"] if options.use == "single" else [field.name for field in fields]
         items = [f"{value} AS {quote_name(name)}" for value, name in zip(values, names, strict=True)]
     if cursor:
-        return write_cursor_query(cursor, items, is_loop=options.use == "loop")
+        reads_ahead = (
+            session.write_context.is_atomic if options.read_ahead == "atomic" else options.read_ahead == "always"
+        )
+        return write_cursor_query(cursor, items, is_loop=options.use == "loop", reads_ahead=reads_ahead)
     data = quote_literal(json.dumps(rows[:2] if options.use == "first" else rows, ensure_ascii=False))
     return f"SELECT {', '.join(items)} FROM pg_catalog.jsonb_array_elements({data}) r"
 

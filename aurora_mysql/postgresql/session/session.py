@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core._native import make_postgresql_template
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import ER, StalePlanError, mysql_error
@@ -55,7 +55,7 @@ from aurora_mysql.postgresql.statement import (
     change_write_context,
     get_demand,
 )
-from aurora_mysql.postgresql.tree import SELECT
+from aurora_mysql.postgresql.tree import ACL_INSERT, INSERT, SELECT
 from aurora_mysql.postgresql.write.locking_query import plan_locking_query
 from aurora_mysql.postgresql.write.planner import plan_write
 from aurora_mysql.postgresql.write.postponed import check_postponed
@@ -239,12 +239,17 @@ class ClientSession:
         if self.write_context.is_in_query and not entry.only_reads:
             feature = "a function that writes in this part of a query"
             raise unsupported(feature, "Call it in the outermost select list, or in FROM with constant arguments.")
-        if (batch := self.write_context.batch) is not None and entry.reads_tables and entry.statement.tree:
-            batch.note_accesses(one.source for one, _ in find_accesses(entry.statement))
+        batch, tree = self.write_context.batch, entry.statement.tree
+        if batch is not None and entry.reads_tables and tree and self.write_context.view is not batch.view:
+            is_plain_insert = tree["commandType"] == INSERT and not tree["onConflict"]
+            for relation, node in find_accesses(entry.statement):
+                if isinstance(relation.source, Table):
+                    only_inserts = is_plain_insert and node["requiredPerms"] & ACL_INSERT  # RETURNING reads new rows.
+                    batch.note_access(relation.source, ACL_INSERT if only_inserts else node["requiredPerms"])
         outer_depth = self._depth
         self._depth = 0
         try:
-            with change_write_context(self, postponed=None, is_refresh=False):
+            with change_write_context(self, postponed=None, is_refresh=False, is_atomic=True):
                 return await self.run(entry, params, [TEXT] * len(entry.statement.fields or ()))
         finally:
             self._depth = outer_depth
@@ -289,11 +294,14 @@ class ClientSession:
             if command in ("CREATE DATABASE", "DROP DATABASE") and not self.is_only_statement:
                 self.transaction.refuse_batch(command)
             return await (await plan_ddl(self, statement)).run(self, (), ())
-        if statement.keyword in ("DO", "CALL") and self.transaction.keeps_snapshot:
+        if statement.keyword not in ("DO", "CALL"):
+            return await run_command(self, statement, params, formats)
+        if self.transaction.keeps_snapshot:
             await self.transaction.enter_engine()
-        if statement.keyword == "DO":
-            return await run_block(self, statement)
-        return await run_command(self, statement, params, formats)
+        with change_write_context(self, is_atomic=self.mirrors.is_in_code or not self.is_only_statement):
+            if statement.keyword == "DO":
+                return await run_block(self, statement)
+            return await run_command(self, statement, params, formats)
 
     def _expect_code(self, entry: CachedStatement) -> None:
         """Tell the mirror's connection if the statement may reach functions, also through defaults and triggers."""

@@ -17,7 +17,7 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Expressions
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
-from aurora_mysql.postgresql.statement import Outcome, Session
+from aurora_mysql.postgresql.statement import Outcome, Session, get_demand
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.postgresql.write.command import build_insert
 from aurora_mysql.postgresql.write.conflict import OnConflict
@@ -108,7 +108,7 @@ class InsertPlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "INSERT", self.needs)
-        execution = Execution(session, params)
+        execution = Execution(session, params, get_demand(session, self._statement).late_parameter)
         returned = None if self._statement.fields is None else ReturnedRows(execution, self._returning, formats)
 
         async def insert(tx: Transaction) -> Inserter:

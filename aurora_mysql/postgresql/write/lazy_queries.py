@@ -21,13 +21,14 @@ from aurora_mysql.postgresql.statement import Session, Statement
 from aurora_mysql.postgresql.translate.call_counts import list_functions
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import EXISTS, RTE_SUBQUERY, RTE_VALUES, SELECT, WITH_TIES, Node, walk
+from aurora_mysql.postgresql.write.recheck import split_conjunction
 from aurora_mysql.postgresql.write.with_clause import WithClause, list_references
 
 _TRUE, _FALSE = (
     {"node": "CONST", "consttype": types.BOOL, "consttypmod": -1, "constisnull": False, "constvalue": value}
     for value in (b"\1" + bytes(7), bytes(8))
 )
-_UNION = 1
+_UNION = _LEFT_JOIN = 1
 _CLAUSES_OF_ALL_ROWS = (
     *("sortClause", "groupClause", "groupingSets", "distinctClause", "havingQual"),
     *("hasAggs", "hasWindowFuncs", "hasTargetSRFs", "cteList"),
@@ -51,9 +52,10 @@ class QueryUse:
             return False
         if query["setOperations"]:
             return not await self._is_limit_reached(session, params, query)
-        probe = self._build_probe(query)
-        values = None if probe is None else await self._fetch(session, params, probe)
-        return values is None or "t" in values
+        for probe in filter(None, [self._build_probe(query), self._probe_left_side(query)]):
+            if (values := await self._fetch(session, params, probe)) is not None and "t" not in values:
+                return False
+        return True
 
     async def count_wanted(self, session: Session, params: Parameters, max_rows: int) -> int | None:
         """Return the number of rows after which the statement stops reading, if that is known in advance.
@@ -137,6 +139,31 @@ class QueryUse:
         if not conditions:
             return None
         return _select_value(query, {"node": "BOOLEXPR", "boolop": "and", "args": [*conditions, _TRUE]})
+
+    def _probe_left_side(self, query: Node) -> Node | None:
+        """Return the probe for a query whose references are all on the right of its last LEFT JOINs.
+
+        In an inner join, PostgreSQL's plan decides whether an empty side keeps the other from being read.
+        """
+        items, rtable = query["jointree"]["fromlist"] or (), list(query["rtable"] or ())
+        if len(items) != 1 or query["commandType"] != SELECT:
+            return None
+        left, dropped = items[0], set[int]()
+        while left.get("jointype") == _LEFT_JOIN:
+            dropped |= {left["rtindex"], *(node["rtindex"] for node in walk(left["rarg"]) if "rtindex" in node)}
+            left = left["larg"]
+        others = [entry for index, entry in enumerate(rtable, 1) if index not in dropped]
+        if not dropped or self._reads(list({**query, "rtable": others, "jointree": left}.values())):
+            return None
+        terms = [
+            term
+            for term in split_conjunction(query["jointree"]["quals"])
+            if not self._reads(term) and all(node.get("varno") not in dropped for node in find_outer_nodes(term))
+        ]
+        quals = {"node": "BOOLEXPR", "boolop": "and", "args": [*terms, _TRUE]} if terms else None
+        jointree = {"node": "FROMEXPR", "fromlist": [left], "quals": quals}
+        probe = {**_select_value(query, _TRUE), "rtable": rtable, "jointree": jointree}
+        return replace_limit({**probe, "hasSubLinks": query["hasSubLinks"]}, 1)
 
     def _probe_result(self, query: Node) -> Node | None:
         """Return the probe for a query whose references are all in its select list, SET or RETURNING."""

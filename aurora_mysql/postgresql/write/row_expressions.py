@@ -9,6 +9,7 @@ from typing import Any
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.demand import LateParameter
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.expressions import Expressions, QueryScope, Readers, Texts
@@ -18,6 +19,7 @@ from aurora_mysql.postgresql.translate.call_counts import inline_subquery
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import ARRAY, ASSIGNMENT_PARAM, CLIENT_PARAM, SCALAR, SELECT, Node, get_type, walk
 from aurora_mysql.postgresql.write.row_order import find_calls
+from aurora_mysql.postgresql.write.with_clause import list_references
 from aurora_mysql.redo.record import Row
 
 #: No range table entry has these indexes. They stand for the values of subqueries, and for those of a search.
@@ -27,10 +29,16 @@ _SUBQUERY_INDEX, _INPUT_INDEX = -1, -2
 class Execution:
     """One execution of a statement. It keeps the values of the subqueries that don't depend on the row."""
 
-    def __init__(self, session: Session, params: Parameters) -> None:
-        self.session, self.params = session, params
+    def __init__(self, session: Session, params: Parameters, late_parameter: LateParameter | None = None) -> None:
+        self.session, self.params, self._late_parameter = session, params, late_parameter
         self.constants: dict[object, str | None] = {}
         self.time_slice = TimeSlice(session.ctx)
+
+    async def prepare_queries(self, names: frozenset[str]) -> None:
+        """Compute the parameter that these WITH queries need, unless it has its value."""
+        if (late := self._late_parameter) is not None and not late.readers.isdisjoint(names):
+            self._late_parameter = None
+            self.params = [*self.params[:-1], await late.compute()]
 
 
 class _Subquery:
@@ -95,6 +103,7 @@ class RowExpressions:
         self._scope, self._readers = scope, {**scope.readers, **(readers or {})}
         self._subqueries: list[_Subquery] = []
         self.calls = find_calls(scope, list(nodes))
+        self._with_queries = frozenset(list_references(list(nodes), 0))
         # A subquery that is assigned to several columns would run for each of them.
         is_whole = not self.calls and any(one.get("paramkind") == ASSIGNMENT_PARAM for one in walk(list(nodes)))
         outer = nodes if is_whole else self._replace_subqueries(list(nodes))
@@ -120,9 +129,10 @@ class RowExpressions:
         return (*row, *[await one.evaluate(execution, row) for one in self._subqueries])
 
     async def evaluate(self, execution: Execution, row: Row) -> Texts:
-        return (await self._outer.evaluate(execution.session, execution.params, [await self._extend(execution, row)]))[
-            0
-        ]
+        if self._with_queries:
+            await execution.prepare_queries(self._with_queries)
+        rows = [await self._extend(execution, row)]
+        return (await self._outer.evaluate(execution.session, execution.params, rows))[0]
 
     async def encode(self, execution: Execution, row: Row, formats: Sequence[int]) -> RowBatch:
         rows = [await self._extend(execution, row)]

@@ -120,7 +120,7 @@ def split_condition(scope: QueryScope, query: Node) -> tuple[Node, list[Node]]:
     kept: list[Node] = []
     late: list[Node] = []
     for term in sorted(_split_conjunction(query["jointree"]["quals"]), key=count_code):
-        calls = find_calls(scope, _remove_constant_queries(term))
+        calls = find_calls(scope, remove_constant_queries(term))
         is_late = calls.is_volatile or calls.sequences or (late and count_code(term))
         (late if is_late and can_pass_inputs(term) else kept).append(term)
     if not late:
@@ -135,15 +135,15 @@ def can_pass_inputs(node: Node) -> bool:
     return not any(one["varlevelsup"] or one["vartype"] == types.RECORD for one in whole_rows)
 
 
-def _remove_constant_queries(item: Any) -> Any:
+def remove_constant_queries(item: Any) -> Any:
     """Return a copy of an expression without the subqueries that run once, since they don't depend on the row."""
     if isinstance(item, list):
-        return list(map(_remove_constant_queries, item))
+        return list(map(remove_constant_queries, item))
     if not isinstance(item, dict):
         return item
     if item["node"] == "QUERY":
         return item if any(find_outer_nodes(item)) else None
-    return {name: _remove_constant_queries(value) for name, value in item.items()}
+    return {name: remove_constant_queries(value) for name, value in item.items()}
 
 
 def _split_conjunction(node: Node | None) -> Iterator[Node]:

@@ -7,30 +7,34 @@ parts. As in PostgreSQL, the other writes follow the main statement, the last on
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import accumulate
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.demand import Demand
+from aurora_mysql.postgresql.demand import Demand, LateParameter
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import Token, quote_name
 from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.builtins import Builtins, load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
+from aurora_mysql.postgresql.rows.deferred import deliver
 from aurora_mysql.postgresql.rows.results import decode_texts, open_batches, read_all
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement, change_write_context, get_demand
-from aurora_mysql.postgresql.translate.call_counts import has_effects
+from aurora_mysql.postgresql.translate.call_counts import has_counted_calls, has_effects
 from aurora_mysql.postgresql.tree import DELETE, INSERT, MERGE, SELECT, UPDATE, Node, walk
 from aurora_mysql.postgresql.write.events import Event, EventRun, postpone_triggers, use_table
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.lazy_queries import QueryUse
 from aurora_mysql.postgresql.write.locking_subquery import LockingSubquery
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
+from aurora_mysql.postgresql.write.stepwise_parts import maps_rows, read_stepwise
 from aurora_mysql.postgresql.write.with_clause import WithClause, WithQuery
 
 _STRENGTHS = ("UPDATE", "SHARE", "NO", "KEY")
@@ -76,21 +80,94 @@ class SubstatementPlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         part, rest = await self.analyse(session)
+        demand, tree = get_demand(session, self.statement), self.statement.tree
+        assert tree is not None
+        if demand.is_stepwise and tree["commandType"] == SELECT and not tree["hasModifyingCTE"]:
+            return await deliver(session, demand, self._run_for_cursor(session, part, rest, params, formats, demand))
         async with postpone_triggers(session) as postponed:
             for write in self.outer_writes:
                 await self._begin_write(session, write)
-            max_rows = get_demand(session, self.statement).max_rows
-            if self.locking is not None:
-                rows = await self._lock(session, self.locking, part, params, max_rows)
-            elif self.readers:
-                rows = await self._run_on_demand(session, part, rest, params, max_rows)
-            else:
-                rows = await _fetch(session, part, params)
-            with change_write_context(session, demand=Demand(rest.sql, max_rows)):
-                outcome = await session.execute(rest, [*params, json.dumps(rows)], formats)
+
+            async def compute() -> str:
+                return json.dumps(await self._run_part(session, part, rest, params, demand.max_rows))
+
+            late = LateParameter(self.readers, compute) if await self._waits_for_conflict(session, rest) else None
+            value = "[]" if late else await compute()
+            with change_write_context(session, demand=Demand(rest.sql, demand.max_rows, late_parameter=late)):
+                outcome = await session.execute(rest, [*params, value], formats)
             if postponed.work and not isinstance(outcome.rows, RowBatch | None):
                 outcome.rows = await read_all(session, outcome)
             return outcome
+
+    async def _run_part(
+        self, session: Session, part: Statement, rest: Statement, params: Parameters, max_rows: int
+    ) -> list[list[str | None]]:
+        if self.locking is not None:
+            return await self._lock(session, self.locking, part, params, max_rows)
+        if self.readers:
+            return await self._run_on_demand(session, part, rest, params, max_rows)
+        return await _fetch(session, part, params)
+
+    async def _waits_for_conflict(self, session: Session, rest: Statement) -> bool:
+        """Return True if only ON CONFLICT reads the part, and `rest` is an INSERT without further parts."""
+        if not self.readers or rest.tree is None or not rest.tree["onConflict"]:
+            return False
+        clause = WithClause(rest)
+        if any(one.name in self.readers for one in clause.list_read({**clause.main_tree, "onConflict": None})):
+            return False
+        return plan_substatement(rest, await load_builtins(session.mirror, rest.schema.added)) is None
+
+    async def _run_for_cursor(
+        self,
+        session: Session,
+        part: Statement,
+        rest: Statement,
+        params: Parameters,
+        formats: Sequence[int],
+        demand: Demand,
+    ) -> AsyncIterator[RowBatch]:
+        async with aclosing(self._list_inputs(session, part, rest, params, demand)) as inputs:
+            async for rows in inputs:
+                run = partial(session.execute, rest, [*params, json.dumps(rows)], formats)
+                async with aclosing(read_stepwise(session, rest.sql, run, lambda: demand.next_rows)) as batches:
+                    async for batch in batches:
+                        if batch.row_count:
+                            yield batch
+
+    async def _list_inputs(
+        self, session: Session, part: Statement, rest: Statement, params: Parameters, demand: Demand
+    ) -> AsyncGenerator[list[list[str | None]], None]:
+        """Yield the part's rows for a cursor: those of each fetch if the rest can take them so, and otherwise all."""
+        assert self.statement.tree is not None
+        builtins = await load_builtins(session.mirror, rest.schema.added)
+        if self.pending or not maps_rows(self.statement.tree, builtins, self.readers, self.locking):
+            yield await self._run_part(session, part, rest, params, 0)
+            return
+        use = QueryUse(rest, builtins, self.readers, self.pending)
+        if self.readers and not await use.is_evaluated(session, [*params, "[]"]):
+            return
+        # The calls of the rest alternate with those of the part.
+        is_alternating = has_counted_calls(rest.tree, builtins)
+        sql, run = self._prepare_part(session, part, params)
+        async with aclosing(
+            read_stepwise(session, sql, run, lambda: 1 if is_alternating else demand.next_rows)
+        ) as rows:
+            async for batch in rows:
+                yield decode_texts(batch)
+
+    def _prepare_part(
+        self, session: Session, part: Statement, params: Parameters
+    ) -> tuple[str, Callable[[], Awaitable[Outcome]]]:
+        """Return the text that identifies the part in a `Demand`, and the function that starts it."""
+        formats = [TEXT] * len(part.fields or ())
+        if self.locking is None or not self.locking.has_outer_conditions:
+            return part.sql, partial(session.execute, part, params, formats)
+        query = replace(self.statement, tree=self.locking.query, fields=part.fields)
+
+        async def run() -> Outcome:
+            return await (await session.plan(query)).run(session, params, formats)
+
+        return query.sql, run
 
     async def _begin_write(self, session: Session, write: Node) -> None:
         """Fire the BEFORE triggers of a statement, which precede its first row."""
@@ -118,12 +195,9 @@ class SubstatementPlan:
     ) -> list[list[str | None]]:
         if (wanted := await locking.count_wanted(session, self.statement, params, max_rows)) == 0:
             return []
-        if not locking.has_outer_conditions:
-            return await _fetch(session, part, params, wanted or 0)
-        query = replace(self.statement, tree=locking.query, fields=part.fields)
-        with change_write_context(session, demand=Demand(query.sql, wanted or 0)):
-            plan = await session.plan(query)
-            return await _read_rows(await plan.run(session, params, [TEXT] * len(part.fields or ())))
+        sql, run = self._prepare_part(session, part, params)
+        with change_write_context(session, demand=Demand(sql, wanted or 0)):
+            return await _read_rows(await run())
 
     async def _run_on_demand(
         self, session: Session, part: Statement, rest: Statement, params: Parameters, max_rows: int

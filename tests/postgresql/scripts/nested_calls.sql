@@ -66,3 +66,57 @@ INSERT INTO t VALUES (1, 'it''s $1'), (2, E'a\\b');
 SELECT * FROM log ORDER BY n;
 SELECT * FROM first UNION ALL SELECT * FROM second ORDER BY id;
 DROP TABLE second;
+--- only the rows that are needed call the functions of a WITH query or a loop
+CREATE TABLE few (id int PRIMARY KEY, g int); INSERT INTO few SELECT i, i % 2 FROM generate_series(1, 12) i;
+CREATE TABLE u (id int PRIMARY KEY, v int); CREATE TABLE log (at serial, n int);
+CREATE FUNCTION note(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log (n) VALUES ($1) RETURNING n';
+WITH w AS (SELECT note(1) n) INSERT INTO u VALUES (1, 1), (2, 2) ON CONFLICT (id) DO UPDATE SET v = (SELECT n FROM w);
+WITH w AS (SELECT note(2) n) INSERT INTO u VALUES (1, 1) ON CONFLICT (id) DO UPDATE SET v = (SELECT n FROM w) WHERE u.v > 5;
+WITH w AS (SELECT note(3) n), x AS (TABLE w) INSERT INTO u VALUES (3, 0), (1, 0), (2, 0)
+    ON CONFLICT (id) DO UPDATE SET v = (SELECT n + u.id FROM x) WHERE u.v < (SELECT n FROM w) RETURNING *;
+WITH w AS (SELECT note(4) n) SELECT * FROM few LEFT JOIN w ON n = id WHERE id = 99;
+WITH w AS (SELECT note(5) n) SELECT * FROM few LEFT JOIN w ON n = id LEFT JOIN u USING (id) WHERE few.id = 5 AND n > 0;
+SELECT array_agg(n ORDER BY at) FROM log;
+TRUNCATE log;
+BEGIN;
+DECLARE a CURSOR FOR WITH w AS (SELECT note(id) n FROM few ORDER BY id) SELECT n * 2 FROM w WHERE n % 2 = 0;
+DECLARE b CURSOR FOR WITH w AS (SELECT note(-id) n FROM few ORDER BY id) SELECT note(n * 100) FROM w;
+DECLARE c CURSOR FOR WITH w AS (SELECT note(id + 20) n FROM few) SELECT count(*) FROM w;
+DECLARE d CURSOR WITH HOLD FOR WITH w AS (SELECT note(id + 40) n FROM few WHERE id < 4 ORDER BY id) TABLE w;
+DECLARE e CURSOR FOR SELECT id FROM (SELECT * FROM few ORDER BY id FOR UPDATE) q WHERE g = 1;
+DELETE FROM few WHERE id = 3;
+FETCH 2 a; FETCH 2 b; FETCH d; FETCH 2 e; FETCH a; FETCH ALL e;
+COMMIT;
+FETCH ALL d; CLOSE d;
+SELECT array_agg(n ORDER BY at) FROM log;
+TRUNCATE log;
+CREATE PROCEDURE walk(last int) LANGUAGE plpgsql AS $$
+DECLARE n int;
+BEGIN
+    FOR n IN SELECT note(id)
+        FROM few ORDER BY id LOOP
+        CONTINUE WHEN n = 1;
+        n := note(-n);
+        EXIT WHEN n = -last;
+    END LOOP;
+    PERFORM note(n * 100 + FOUND::int);
+END $$;
+CREATE FUNCTION walk_cursor() RETURNS int LANGUAGE plpgsql AS $$
+DECLARE c CURSOR (least_id int) FOR SELECT note(id + 20) n FROM few WHERE id >= least_id ORDER BY id;
+BEGIN FOR r IN c(2) LOOP IF r.n > 22 THEN RETURN r.n; END IF; END LOOP; END $$;
+CALL walk(4);
+CALL walk(99);
+BEGIN; CALL walk(2); COMMIT;
+SELECT walk_cursor();
+DO $$ DECLARE r record; BEGIN <<l>> FOR r IN EXECUTE 'SELECT note(id + $1) FROM few ORDER BY id' USING 40 LOOP
+    FOR r IN SELECT id FROM few WHERE id < 3 LOOP PERFORM note(0); END LOOP; EXIT l; END LOOP; END $$;
+SELECT array_agg(n ORDER BY at) FROM log;
+--- the branches of UNION ALL see the rows that INSERT has stored
+CREATE TABLE few (id int PRIMARY KEY); INSERT INTO few VALUES (3), (4); CREATE TABLE log (n int); CREATE SEQUENCE s;
+CREATE TABLE u (id bigint PRIMARY KEY, v numeric, name text, z bigint DEFAULT nextval('s'));
+CREATE FUNCTION seen() RETURNS bigint LANGUAGE sql AS 'SELECT (SELECT count(*) FROM u) + 100 * count(*) FROM log';
+CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO log VALUES (NEW.id); RETURN NEW; END $$;
+INSERT INTO u SELECT 10, nextval('s') UNION ALL SELECT 11, nextval('s');
+CREATE TRIGGER keep BEFORE INSERT ON u FOR EACH ROW EXECUTE FUNCTION keep();
+INSERT INTO u SELECT 1, seen(), 'a' UNION ALL SELECT 2, 1.50, NULL UNION ALL (SELECT id, seen(), 'b' FROM few ORDER BY id);
+SELECT * FROM u ORDER BY id;
