@@ -166,3 +166,19 @@ def test_code_has_its_own_lock_timeout_and_no_setting_of_another_session(endpoin
         assert other.execute("SELECT read_user()").fetchall() == [("1",)]
         assert run_statement(pg, "DO $$ BEGIN SET LOCAL lock_timeout = 100; DELETE FROM t; END $$") == "55P03"
     assert pg.execute("SELECT read_user()").fetchall() == [(None,)]
+
+
+def test_old_body_of_a_replaced_function_gives_no_result(pg):
+    pg.execute("""CREATE FUNCTION number() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
+        CREATE FUNCTION redefine(name text, n int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN
+            EXECUTE format(
+                'CREATE OR REPLACE FUNCTION %s RETURNS int LANGUAGE plpgsql AS ''BEGIN RETURN %s; END''', name, n);
+            RETURN 0;
+        END $$""")
+    late = "DO $$ DECLARE n int; BEGIN PERFORM redefine('number()', 2); n := number(); END $$"
+    assert run_statement(pg, late) == "0A000"
+    assert pg.execute("SELECT number()").fetchone() == (1,)
+    pg.execute("DO $$ DECLARE n int := number(); BEGIN PERFORM redefine('number()', n + 2); END $$")
+    assert pg.execute("SELECT number()").fetchone() == (3,)
+    assert pg.execute("SELECT redefine('redefine(name text, n int)', 4)").fetchone() == (0,)
+    assert pg.execute("SELECT redefine('', 0)").fetchone() == (4,)

@@ -104,7 +104,8 @@ def test_batch_is_refused_if_its_functions_could_see_its_triggers(pg):
         CREATE TABLE t (id int, v bigint); CREATE TABLE log (id int);
         CREATE FUNCTION logged() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM log';
         CREATE FUNCTION unrelated() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM few';
-        CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO log VALUES (1); RETURN NEW; END $$;
+        CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql
+            AS $$ BEGIN INSERT INTO log VALUES (1); RETURN NEW; END $$;
         CREATE TRIGGER keep BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION keep()""")
     assert run_statement(pg, "INSERT INTO t SELECT * FROM (SELECT id, logged() FROM few) q") == "0A000"
     pg.execute("INSERT INTO t SELECT id, logged() FROM few ORDER BY 2")

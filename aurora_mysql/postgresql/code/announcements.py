@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 from itertools import pairwise
 
-from aurora_mysql.postgresql.lexer import Token, quote_literal
+from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens
 
 
 class Announcer:
@@ -57,6 +57,13 @@ class Announcer:
         holds = f"pg_catalog.mirror_has_both({_write_array(names)})" if is_whole else "false"
         needed = f"pg_catalog.mirror_has_both({_write_array(neighbours)})"
         return f"{condition} OR {needed} AND pg_catalog.mirror_hold_view({line}, {holds})"
+
+
+def is_plain_value(expression: Sequence[Token]) -> bool:
+    """Return False for an expression with a label or the clauses of a query, which can't be an argument."""
+    words = ("FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "OFFSET", "FETCH", "AS", "DISTINCT", ",")
+    has_label = len(expression) > 1 and expression[-2].text == ")" and expression[-1].kind in ("word", "quoted")
+    return not has_label and all(len(split_tokens(expression, word)) == 1 for word in words)
 
 
 def _write_array(names: Collection[str]) -> str:

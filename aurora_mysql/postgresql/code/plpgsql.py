@@ -6,10 +6,11 @@ to find the embedded SQL, and the variables that are in scope there. The result 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from aurora_mysql.postgresql.code.announcements import Announcer
+from aurora_mysql.postgresql.code.announcements import Announcer, is_plain_value
 from aurora_mysql.postgresql.code.embedded_sql import (
     QUERY_KEYWORDS,
     WRITE_KEYWORDS,
@@ -24,6 +25,7 @@ from aurora_mysql.postgresql.lexer import Token, quote_literal, split_tokens, to
 
 _LIST_ENDS = ("END", "ELSE", "ELSIF", "ELSEIF", "WHEN", "EXCEPTION")
 _WITHOUT_SQL = ("NULL", "GET", "FETCH", "MOVE", "CLOSE", "CALL")
+_REPLACED_FUNCTION = re.compile(r"\bREPLACE\s+FUNCTION\s+(?:\w+\.)?(\w+)\s*\(", re.IGNORECASE)
 _NEW_OBJECTS = ("EXTENSION", "FUNCTION", "AGGREGATE", "TYPE", "DOMAIN")
 #: The types whose assignment casts differ from reading a value's text, with the cast that comes first.
 _ASSIGNMENT_CASTS = {
@@ -165,7 +167,7 @@ class _Rewriter:
         tokens, announcer = self._tokens[start : self._at], self._announcer
         is_whole = len(self._expressions) < 2
         if not is_whole and any(len(announcer.list_names(one)) > 1 for one in self._expressions):
-            for expression in filter(_is_plain_value, self._expressions):
+            for expression in filter(is_plain_value, self._expressions):
                 if condition := announcer.write(tokens[0], expression, is_whole=True):
                     self._surround(expression, condition)
         condition = announcer.write(tokens[0], tokens, is_whole=is_whole, is_declaration=is_declaration)
@@ -247,6 +249,8 @@ class _Rewriter:
 
     def _rewrite_execute(self, tokens: Sequence[Token], use: Use, names: Names) -> None:
         self._may_be_stale = True
+        if replaced := _REPLACED_FUNCTION.findall(self._get_text(tokens)):
+            self._session_names = {*self._session_names, *map(str.lower, replaced)}
         tokens, target = _remove_into(tokens)
         text, *using = split_tokens(tokens[1:], "USING")
         arguments = split_tokens(using[0], ",") if using else []
@@ -497,13 +501,6 @@ def _remove_into(tokens: Sequence[Token]) -> tuple[Sequence[Token], Sequence[Tok
     while words[end] in (",", "."):
         end += 2
     return [*tokens[:start], *tokens[end:]], tokens[start:end]
-
-
-def _is_plain_value(expression: Sequence[Token]) -> bool:
-    """Return False for an expression with a label or the clauses of a query, which can't be an argument."""
-    words = ("FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "OFFSET", "FETCH", "AS", "DISTINCT", ",")
-    has_label = len(expression) > 1 and expression[-2].text == ")" and expression[-1].kind in ("word", "quoted")
-    return not has_label and all(len(split_tokens(expression, word)) == 1 for word in words)
 
 
 def _split_arguments(call: Sequence[Token]) -> list[list[Token]]:

@@ -93,8 +93,28 @@ BEGIN
     RETURN result;
 END $$;
 
+-- The running code keeps the old bodies of the routines that its statements replace, so mirror_finish() must learn
+-- whether it has called them again. endpoint.replaced has the number of earlier calls for each.
+CREATE FUNCTION mirror_watch_calls(identities jsonb) RETURNS void SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql AS $$
+DECLARE
+    counts jsonb := coalesce(nullif(current_setting('endpoint.replaced', true), ''), '{}');
+    identity text;
+    routine oid;
+BEGIN
+    FOR identity IN SELECT jsonb_array_elements_text(identities) LOOP
+        BEGIN
+            routine := identity::regprocedure;
+        EXCEPTION WHEN undefined_function OR undefined_object OR invalid_schema_name OR insufficient_privilege THEN
+            CONTINUE;  -- The running code can't call a routine that its mirror lacks.
+        END;
+        counts := jsonb_build_object(routine, coalesce(pg_stat_get_xact_function_calls(routine), 0)) || counts;
+    END LOOP;
+    PERFORM mirror_set_config('track_functions', 'all', true), mirror_set_config('endpoint.replaced', counts::text, true);
+END $$;
+
 -- Has the session run a statement, and returns a value or a query for its result. The reply also has the settings
--- that the statement has changed. The call stack decides whose read view a function that isn't volatile uses.
+-- and routines that the statement has changed. The call stack decides whose read view a function that isn't volatile uses.
 CREATE FUNCTION mirror_run(options text, sql text, variables text[]) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     call_stack text := '';
@@ -109,6 +129,7 @@ BEGIN
     IF reply->1 <> '{}' THEN
         PERFORM pg_catalog.set_config(key, value->>0, NOT (value->1)::bool) FROM pg_catalog.jsonb_each(reply->1);
     END IF;
+    IF reply->2 <> '[]' THEN PERFORM pg_catalog.mirror_watch_calls(reply->2); END IF;
     RETURN reply->>0;
 END $$;
 
@@ -179,6 +200,15 @@ BEGIN
     THEN
         RAISE feature_not_supported USING MESSAGE = 'this use of tables in a function is not supported',
             HINT = 'Write the body of a function in SQL as a string, not with BEGIN ATOMIC or RETURN.';
+    END IF;
+    IF current_setting('endpoint.replaced', true) <> '' THEN
+        IF EXISTS (SELECT FROM jsonb_each_text(current_setting('endpoint.replaced')::jsonb)
+            WHERE pg_stat_get_xact_function_calls(key::oid) > value::int8)
+        THEN
+            RAISE feature_not_supported
+                USING MESSAGE = 'calling a function that the running statement has replaced is not supported here',
+                HINT = 'Call it in a later statement.';
+        END IF;
     END IF;
     RETURN current_setting('endpoint.step', true);
 END $$;

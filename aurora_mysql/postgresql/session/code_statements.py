@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.code.clock_keywords import pin_clock
 from aurora_mysql.postgresql.code.embedded_sql import QUERY_KEYWORDS, WRITE_KEYWORDS, Names, needs_session
@@ -130,12 +131,26 @@ async def run_for_code(
                 reply = await read_cursor(session, sql, options.max_rows)
                 return json.dumps([reply, session.mirrors.take_changed_settings()], ensure_ascii=False)
     async with session.code_views.enter(session, position) as view, session.mirrors.enter_code(inherited, definer):
-        result, is_bound = None, definer is not None
+        result, is_bound, before = None, definer is not None, session.catalog
         with change_write_context(session, view=view):
             for text in statements:
                 result = await _run_statement(session, owner, options, text, variables, is_bound=is_bound)
         reply = "SELECT WHERE false" if result is None else await _write_reply(session, options, result)
-        return json.dumps([reply, session.mirrors.take_changed_settings()], ensure_ascii=False)
+        replaced = [] if session.ctx.draft is None else _list_replaced(before, session.catalog, session.ctx.database)
+        return json.dumps([reply, session.mirrors.take_changed_settings(), replaced], ensure_ascii=False)
+
+
+def _list_replaced(before: Catalog, after: Catalog, database: str | None) -> list[str]:
+    """Return the identities of the routines whose bodies differ."""
+    if before.objects is after.objects:
+        return []
+    return [
+        old.identity
+        for key, old in before.objects.items()
+        if key[:2] in ((database, "FUNCTION"), (database, "PROCEDURE"))
+        and (new := after.objects.get(key, old)).statements[0] != old.statements[0]
+        and read_routine(new.statements[0]).body != read_routine(old.statements[0]).body
+    ]
 
 
 def _register_settings(statements: Sequence[str], inherited: Mapping[str, str | None]) -> dict[str, ChangedSetting]:

@@ -120,3 +120,13 @@ INSERT INTO u SELECT 10, nextval('s') UNION ALL SELECT 11, nextval('s');
 CREATE TRIGGER keep BEFORE INSERT ON u FOR EACH ROW EXECUTE FUNCTION keep();
 INSERT INTO u SELECT 1, seen(), 'a' UNION ALL SELECT 2, 1.50, NULL UNION ALL (SELECT id, seen(), 'b' FROM few ORDER BY id);
 SELECT * FROM u ORDER BY id;
+--- code calls the function that it has replaced
+CREATE TABLE log (n int);
+CREATE FUNCTION version_number() RETURNS int LANGUAGE sql AS 'SELECT 1';
+DO $$ DECLARE n int := version_number();
+BEGIN
+    EXECUTE format('CREATE OR REPLACE FUNCTION version_number() RETURNS int LANGUAGE sql AS %L', 'SELECT 2');
+    n := n * 10 + version_number();
+    INSERT INTO log VALUES (n);
+END $$;
+SELECT * FROM log;
