@@ -279,6 +279,8 @@ class Transaction(Protocol):
     """Plans use this part of the session's transaction."""
 
     deferred_triggers: list[DeferredTrigger]
+    #: The ids of the tables whose snapshot TRUNCATE has emptied.
+    truncated_tables: frozenset[int]
 
     def defers(self, trigger: DeferredTrigger) -> bool: ...
 

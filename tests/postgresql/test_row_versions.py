@@ -108,6 +108,17 @@ SCENARIOS = {
         B ROLLBACK TO s; SELECT * FROM t ORDER BY id
         B WITH new AS (INSERT INTO t VALUES (1, 13, 9) RETURNING v) SELECT t.v, new.v FROM t, new ORDER BY id
         B COMMIT; SELECT * FROM t ORDER BY id""",
+    "truncate empties the snapshot": f"""
+        B {RR}
+        C DELETE FROM t WHERE id < 3; DELETE FROM c WHERE n = 5
+        B TRUNCATE t, c
+        B SELECT id FROM t UNION ALL SELECT n FROM c
+        B SELECT v FROM t WHERE id = 1
+        B ROLLBACK TO s; SELECT count(*) FROM t
+        B INSERT INTO t VALUES (2, 21); TRUNCATE t, c; INSERT INTO t VALUES (1, 11); INSERT INTO c VALUES (1, 1)
+        B SELECT * FROM t, c
+        B COMMIT
+        C SELECT *, count(*) OVER () FROM t, c""",
     "a table lock precedes the snapshot": """
         A BEGIN; UPDATE t SET v = 40 WHERE id = 1
         B BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s; SET CONSTRAINTS ALL DEFERRED; SHOW TimeZone

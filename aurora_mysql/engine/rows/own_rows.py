@@ -59,6 +59,10 @@ class OwnRows:
     def delete(self, row: Row) -> None:
         self.native.write((self.keys.row_key(row), row, row, True))
 
+    def hide(self, row: Row) -> None:
+        """Remove a row from the read view that a later commit has deleted. The transaction's commit changes nothing."""
+        self.native.write((self.keys.row_key(row), None, row, True))
+
     def having(
         self, positions: Sequence[int], normalize: Callable[[Sequence[StorageValue]], Key], values: Key
     ) -> list[Row]:

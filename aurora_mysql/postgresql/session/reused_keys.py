@@ -32,7 +32,7 @@ class HiddenRows:
     async def update(self, session: Session, tx: Transaction) -> bool:
         """Look at the rows that the transaction has written since the last call. Return True if any row is hidden."""
         for table_id in tx.handle.list_tables_with_reused_keys():
-            if (table := session.catalog.tables_by_id.get(table_id)) is not None:
+            if (table := _find_table(session, table_id)) is not None:
                 await self._update_table(tx, table)
         return any(self._by_table.values())
 
@@ -53,11 +53,10 @@ class HiddenRows:
 
     def check(self, session: Session, tx: Transaction, reads: Reads) -> None:
         """Raise 40001 if one of a statement's searches finds a row that is hidden in the statement's view."""
-        catalog = session.catalog
         # The tables of a MySQL view are not known here.
-        reads_view = any(name in catalog.views for name in reads.searches)
+        reads_view = any(name in session.catalog.views for name in reads.searches)
         for table_id, hidden in self._by_table.items():
-            if (table := catalog.tables_by_id.get(table_id)) is None:
+            if (table := _find_table(session, table_id)) is None:
                 continue
             if not reads_view and (table.database, table.name) not in reads.searches:
                 continue
@@ -67,3 +66,8 @@ class HiddenRows:
                 detail = "This transaction has reused the key of a row that another one has deleted since its snapshot."
                 message = "could not serialize access due to concurrent delete"
                 raise PgError("40001", message, hint="The transaction might succeed if retried.", fields={"D": detail})
+
+
+def _find_table(session: Session, table_id: int) -> Table | None:
+    """Return None if the transaction has removed the table's old rows, by dropping or truncating it."""
+    return None if table_id in session.transaction.truncated_tables else session.catalog.tables_by_id.get(table_id)

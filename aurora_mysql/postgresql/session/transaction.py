@@ -56,6 +56,7 @@ class _State(NamedTuple):
     checked_keys: int
     deferred_triggers: tuple[DeferredTrigger, ...]
     deferrals: Mapping[object, bool]
+    truncated_tables: frozenset[int]
 
 
 class _Savepoint(NamedTuple):
@@ -82,7 +83,7 @@ class SessionTransaction:
         self._reads: Reads | None = None
         #: Those of the last plan whose searches are in `_reads`. Any other plan counts as reading whole tables.
         self._recorded: Needs | None = None
-        self._hidden_rows = HiddenRows()
+        self._hidden_rows, self.truncated_tables = HiddenRows(), frozenset[int]()
         self.deferred_triggers: list[DeferredTrigger] = []
         self._services, self._ctx, self._client, self._mirror = services, ctx, client, mirror
         self._settings, self._portals = settings, portals
@@ -141,6 +142,7 @@ class SessionTransaction:
             self.postponed_keys,
             self.deferrals,
             self.deferred_triggers,
+            self.truncated_tables,
         )
         has_effects = self.notifications.mark() or self.notifications.has_messages or self.advisory_locks.mark()
         return self.is_block, self._started_us, not (any(others) or has_effects)
@@ -363,7 +365,8 @@ class SessionTransaction:
     def _save_state(self) -> _State:
         schema_changes = 0 if self._ctx.draft is None else self._ctx.draft.mark()
         marks = self.notifications.mark(), self.advisory_locks.mark(), len(self.postponed_keys)
-        return _State(schema_changes, *marks, len(self.checked_keys), tuple(self.deferred_triggers), self.deferrals)
+        triggers = tuple(self.deferred_triggers)
+        return _State(schema_changes, *marks, len(self.checked_keys), triggers, self.deferrals, self.truncated_tables)
 
     def _restore_state(self, state: _State) -> None:
         if self._ctx.draft is not None:
@@ -374,7 +377,7 @@ class SessionTransaction:
         while len(self.checked_keys) > state.checked_keys:
             self.checked_keys.popitem()
         self.deferred_triggers[:] = state.deferred_triggers
-        self.deferrals = state.deferrals
+        self.deferrals, self.truncated_tables = state.deferrals, state.truncated_tables
 
     async def mark(self) -> Undo:
         """Return the function that rolls back to this point, for a block of code that has a handler."""
@@ -454,7 +457,7 @@ class SessionTransaction:
         self.checked_keys.clear()
         self.deferred_triggers.clear()
         self._reads = self._recorded = None
-        self._hidden_rows = HiddenRows()
+        self._hidden_rows, self.truncated_tables = HiddenRows(), frozenset()
         self.deferrals = {}
         self.notifications.roll_back_to(0)
         self.advisory_locks.roll_back_to(0)

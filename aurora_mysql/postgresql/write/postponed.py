@@ -6,6 +6,7 @@ The row writer records only the violations that it meets, so a key that always h
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import key_collations
 from aurora_mysql.catalog.model import Table
@@ -25,12 +26,13 @@ async def check_postponed(session: Session, schema: MirrorSchema, violations: Se
     """Raise 23503 if one of the violations remains."""
     ctx, tx, catalog, time_slice = session.ctx, session.ctx.transaction, session.catalog, TimeSlice(session.ctx)
     assert tx is not None
+    has_parent = partial(has_visible_parent, session.transaction.truncated_tables)
     for violation in violations:
         if time_slice.is_over():
             await time_slice.yield_now()
         # A schema change inserts the newest rows again, whose parents the snapshot may lack.
         uses_snapshot = tx.keeps_view and violation.is_orphan and ctx.draft is None
-        remaining = await recheck_violation(tx, catalog, violation, has_visible_parent if uses_snapshot else None)
+        remaining = await recheck_violation(tx, catalog, violation, has_parent if uses_snapshot else None)
         if remaining is not None:
             session.transaction.record_violation(remaining.child, remaining.key)
             error = build_postponed_error(catalog, ctx, remaining)

@@ -11,9 +11,13 @@ from itertools import groupby
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.engine.rows.own_rows import reporting_spill_errors
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.large_writes import spill_rows
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.queries import query_for_write
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import encode_notice
@@ -33,6 +37,7 @@ from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
+_MAX_UNSPILLED_BYTES = 32 << 20
 _LIST_OWNED = """
     SELECT objid FROM pg_catalog.pg_depend JOIN pg_catalog.pg_sequence ON seqrelid = objid
     WHERE classid = refclassid AND classid = 'pg_catalog.pg_class'::pg_catalog.regclass
@@ -149,6 +154,23 @@ class TruncatePlan:
             writer = TableWriter(table, plan_ctx, fires_triggers=False, builds_rows=False)
             rows = await query_for_write(tx, sql, tables=[table], latest=True, order=table.key_positions)
             await RowWriter(WritePlan(writer), session.ctx, tx).run_all("remove", rows)
+            if tx.keeps_view and all(tx.handle.find_changes(table.id, None, ())):
+                await _hide_rows(tx, table, await query_for_write(tx, sql, tables=[table]))
+        if tx.keeps_view:
+            session.transaction.truncated_tables |= {table.id for table in self._tables}
+
+
+async def _hide_rows(tx: Transaction, table: Table, rows: WriteInput) -> None:
+    """Empty the transaction's snapshot too, which still has the `rows` that others have deleted."""
+    own, time_slice = tx.own_rows(table), TimeSlice(tx.ctx)
+    async for batch in read_batches(rows):
+        with reporting_spill_errors():
+            for row in batch:
+                own.hide(row)
+        if tx.handle.size_bytes > _MAX_UNSPILLED_BYTES:
+            await spill_rows(tx)
+        if time_slice.is_over():
+            await time_slice.yield_now()
 
 
 def _restore_starts(delta: CatalogDelta) -> CatalogDelta:

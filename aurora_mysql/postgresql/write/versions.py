@@ -104,7 +104,9 @@ async def lock_newest(
     return row if mode == "KS" and _has_same_keys(tx, table, row, newest) else newest
 
 
-async def has_visible_parent(tx: Transaction, table: Table, columns: Sequence[str], values: KeyValues) -> bool:
+async def has_visible_parent(
+    truncated_tables: frozenset[int], tx: Transaction, table: Table, columns: Sequence[str], values: KeyValues
+) -> bool:
     """Lock the snapshot's row that a foreign key references, if there is one. Raises 40001 if it has lost its keys."""
     keys, normalize = tx.engine.keys_of(table), make_normalizer(table, columns)
     pick = make_picker([table.position[name.lower()] for name in columns])
@@ -114,7 +116,7 @@ async def has_visible_parent(tx: Transaction, table: Table, columns: Sequence[st
         newest = await find_by_columns(tx, table, columns, values, key_collations(table, columns))
         candidates = list(map(keys.key_values, [*newest, *await _search_snapshot(tx, table, columns, values)]))
     for key in candidates:
-        hidden = await find_hidden_row(tx, table, keys.values_key(key))
+        hidden = None if table.id in truncated_tables else await find_hidden_row(tx, table, keys.values_key(key))
         if hidden is not None and normalize(pick(hidden)) == normalize(values):
             raise describe_conflict(None)
         if (row := await read_row(tx, table, key)) is not None and normalize(pick(row)) == normalize(values):
